@@ -2,8 +2,8 @@
  * A gallery of all UI components on one page, for UI development and tests.
  */
 import { useState } from 'preact/hooks'
-import { CALLS, CHAIN, COORDINATES, exampleTargetHealth, FAILURES, LONG_NAME } from './examples.ts'
-import { Times } from './nodes/round-trips.tsx'
+import { CHAIN, COORDINATES, EXAMPLE_CALLS, EXAMPLE_FAILURES, exampleTargetHealth, LONG_NAME } from './examples.ts'
+import { RoundTripChart } from './nodes/round-trips.tsx'
 import { Code, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'
 import { Checks, HEALTH_LABELS, type Health, HealthMark } from './parts/health.tsx'
@@ -14,7 +14,7 @@ import { MissingPermission } from './parts/permissions.tsx'
 import { Rows } from './parts/rows.tsx'
 import { RequestError } from './server/request.ts'
 import { ChainDrawing } from './services/routing.tsx'
-import { InMesh, Source } from './services/service-badges.tsx'
+import { ExternalSourceBadge, InMesh } from './services/service-badges.tsx'
 import { TopologyDiagram } from './services/topology.tsx'
 
 const COLOURS = ['ground', 'paper', 'line', 'edge', 'soft', 'ink', 'accent', 'good', 'warn', 'bad']
@@ -52,9 +52,9 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       </section>
       <section>
         <h2>Diagrams</h2>
-        <TopologyDiagram datacenter="dc1" service="web" health="passing" {...CALLS} />
+        <TopologyDiagram datacenter="dc1" service="web" health="passing" {...EXAMPLE_CALLS} />
         <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={exampleTargetHealth} />
-        <Times datacenter="dc1" node="a" all={COORDINATES} />
+        <RoundTripChart datacenter="dc1" node="a" all={COORDINATES} />
       </section>
       <Texts />
       <LoadStates />
@@ -82,14 +82,14 @@ function Words() {
         {HEALTHS.map((health) => (
           <HealthMark key={health} health={health} words={HEALTH_LABELS[health]} />
         ))}
-        <Source source="kubernetes" hasWords />
+        <ExternalSourceBadge source="kubernetes" hasWords />
         <InMesh hasWords />
       </p>
       <p class="tags">
         <span class="badge">Primary</span>
         <span class="badge allow">allowed</span>
         <span class="badge deny">denied</span>
-        <Source source="nomad" />
+        <ExternalSourceBadge source="nomad" />
         <span class="badge">{LONG_NAME}</span>
       </p>
       <DefinitionList
@@ -184,7 +184,7 @@ function LoadStates() {
       <Notice title="Nothing here yet">
         <p>This text explains how to get started.</p>
       </Notice>
-      {FAILURES.map(([status, message]) => (
+      {EXAMPLE_FAILURES.map(([status, message]) => (
         <QueryResult key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
           {() => null}
         </QueryResult>

@@ -12,7 +12,7 @@ import type { TargetHealth } from './services/target-health.ts'
 export const LONG_NAME = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
 
 /** HTTP status codes and messages of sample failures. */
-export const FAILURES = [
+export const EXAMPLE_FAILURES = [
   [403, "Permission denied: token lacks permission 'node:read'"],
   [404, 'No such node'],
   [500, 'No path to datacenter'],
@@ -26,7 +26,7 @@ const neighbour = (name: string, datacenter: string, health: Health, pair: Servi
 })
 
 /** A sample service's downstreams and upstreams. */
-export const CALLS = {
+export const EXAMPLE_CALLS = {
   callers: [neighbour('mobile', 'dc2', 'passing', { source: 'mobile', sourceDatacenter: 'dc2', destination: 'web' })],
   upstreams: [
     neighbour('basket', 'dc1', 'critical', { source: 'web', sourceDatacenter: 'dc1', destination: 'basket' }),

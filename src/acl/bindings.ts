@@ -11,7 +11,7 @@ import { type ACLBindingRule, type ACLRole, type ACLToken, compileFilter, type F
 import { BindTemplateError, fillTemplate } from './bind-template.ts'
 import { aclError } from './errors.ts'
 import { isIdentityName } from './names.ts'
-import { freshId } from './prepare-policy.ts'
+import { generateUnusedUuid } from './prepare-policy.ts'
 import type { StoredObjects } from './stored-objects.ts'
 import { checkTemplatedPolicy } from './templated-policies.ts'
 
@@ -64,7 +64,11 @@ export function prepareBindingRule(
   if (schema === undefined) throw aclError('BINDING_RULE_NO_METHOD', { name: authMethod })
   checkSelector(given.Selector, schema)
   checkBindName(given, schema)
-  return { ...given, ID: before?.ID ?? freshId(random, (id) => stored.bindingRuleById(id)), AuthMethod: authMethod }
+  return {
+    ...given,
+    ID: before?.ID ?? generateUnusedUuid(random, (id) => stored.bindingRuleById(id)),
+    AuthMethod: authMethod,
+  }
 }
 
 function checkSelector(selector: string, schema: IdentitySchema): void {

@@ -6,7 +6,7 @@
  */
 import { foldCase } from '#base'
 import { Authorizer, type DefaultPolicy, type NamedRules, type NamedTables } from './authorizer.ts'
-import { RuleTable, stronger, type TableEntry } from './rule-table.ts'
+import { higherPrecedenceLevel, RuleTable, type TableEntry } from './rule-table.ts'
 import {
   type AccessLevel,
   NAMED_RESOURCES,
@@ -41,7 +41,8 @@ export function mergeRules(policies: readonly PolicyRules[]): PolicyRules {
 function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarResource, AccessLevel> {
   const scalars = new Map<ScalarResource, AccessLevel>()
   for (const policy of policies) {
-    for (const [resource, level] of policy.scalars) scalars.set(resource, stronger(scalars.get(resource), level))
+    for (const [resource, level] of policy.scalars)
+      scalars.set(resource, higherPrecedenceLevel(scalars.get(resource), level))
   }
   return scalars
 }
@@ -100,8 +101,9 @@ function merged(
     const name = normalize(rule.name)
     const key = `${prefix ? 'p' : 'e'}${name}`
     const before = byName.get(key)
-    const level = stronger(before?.entry.level, rule.policy)
-    const explicit = rule.intentions === undefined ? before?.explicit : stronger(before?.explicit, rule.intentions)
+    const level = higherPrecedenceLevel(before?.entry.level, rule.policy)
+    const explicit =
+      rule.intentions === undefined ? before?.explicit : higherPrecedenceLevel(before?.explicit, rule.intentions)
     const implied = before?.implied === true || rule.silentOnIntentions === undefined
     byName.set(key, { entry: { name, prefix, level }, explicit, implied })
   }

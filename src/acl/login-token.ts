@@ -8,7 +8,7 @@ import { type ACLAuthMethod, ACLToken, goJson } from '#codec'
 import type { LoginLinks } from './bindings.ts'
 import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
-import { freshId } from './prepare-policy.ts'
+import { generateUnusedUuid } from './prepare-policy.ts'
 import { timeText } from './prepare-token.ts'
 import type { StoredObjects } from './stored-objects.ts'
 
@@ -40,8 +40,8 @@ export function loginToken(
   checkLoginMeta(meta)
   const token = ACLToken.of({
     ...links,
-    AccessorID: freshId(random, (id) => stored.tokenByAccessor(id)),
-    SecretID: freshId(random, (id) => stored.tokenBySecret(id)),
+    AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
+    SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
     Description: loginDescription(meta),
     Local: method.TokenLocality !== 'global',
     AuthMethod: method.Name,

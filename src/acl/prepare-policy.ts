@@ -30,7 +30,7 @@ export function preparePolicy(given: ACLPolicy, stored: StoredObjects, random: R
   if (datacenters?.includes('')) throw aclError('POLICY_INVALID', { problem: 'a name in Datacenters is empty' })
   const policy = {
     ...given,
-    ID: before?.ID ?? freshId(random, (id) => stored.policyById(id)),
+    ID: before?.ID ?? generateUnusedUuid(random, (id) => stored.policyById(id)),
     Datacenters: datacenters,
   }
   return { ...policy, Hash: policyHash(policy) }
@@ -75,7 +75,7 @@ export function prepareRole(given: ACLRole, stored: StoredObjects, random: Rando
   const role = {
     ...given,
     ...checkIdentities(given, { kind: 'role', local: false }),
-    ID: before?.ID ?? freshId(random, (id) => stored.roleById(id)),
+    ID: before?.ID ?? generateUnusedUuid(random, (id) => stored.roleById(id)),
     Policies: resolveLinks(
       given.Policies,
       { byId: (id) => stored.policyById(id), byName: (name) => stored.policyByName(name) },
@@ -97,7 +97,7 @@ function nameTaken(given: Named, holder: Named | undefined, kind: string): strin
 }
 
 /** Generates an unused UUID. */
-export function freshId(random: Random, taken: (id: string) => unknown): string {
+export function generateUnusedUuid(random: Random, taken: (id: string) => unknown): string {
   for (;;) {
     const id = uuid(random)
     if (taken(id) === undefined) return id

@@ -9,7 +9,7 @@ import { ANONYMOUS_ACCESSOR, isUuid, RESERVED_ID_PREFIX } from './builtin-ids.ts
 import { checkIdentities } from './check-identities.ts'
 import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
-import { freshId } from './prepare-policy.ts'
+import { generateUnusedUuid } from './prepare-policy.ts'
 import { isExpired } from './resolve.ts'
 import { resolveLinks, type StoredObjects } from './stored-objects.ts'
 
@@ -48,8 +48,8 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
   return finalize(
     {
       ...given,
-      AccessorID: given.AccessorID || freshId(random, (id) => stored.tokenByAccessor(id)),
-      SecretID: given.SecretID || freshId(random, (id) => stored.tokenBySecret(id)),
+      AccessorID: given.AccessorID || generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
+      SecretID: given.SecretID || generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
       CreateTime: createTime,
       ExpirationTime: expirationTime(given, wallMs, dependencies.bounds),
       ExpirationTTL: 0,
@@ -93,8 +93,8 @@ export function prepareClone(source: ACLToken, description: string, dependencies
   const { stored, random, wallMs } = dependencies
   const clone = {
     ...source,
-    AccessorID: freshId(random, (id) => stored.tokenByAccessor(id)),
-    SecretID: freshId(random, (id) => stored.tokenBySecret(id)),
+    AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
+    SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
     Description: description === '' ? source.Description : description,
     CreateTime: timeText(wallMs),
     CreateIndex: 0,

@@ -13,7 +13,7 @@ import type { AccessLevel } from './rules.ts'
 const PRECEDENCE: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
 
 /** Returns the level with the higher precedence. */
-export function stronger(left: AccessLevel | undefined, right: AccessLevel): AccessLevel {
+export function higherPrecedenceLevel(left: AccessLevel | undefined, right: AccessLevel): AccessLevel {
   if (left === undefined) return right
   return PRECEDENCE.indexOf(right) > PRECEDENCE.indexOf(left) ? right : left
 }
@@ -37,7 +37,7 @@ export class RuleTable {
     const prefixes = new Map<string, AccessLevel>()
     for (const { name, prefix, level } of entries) {
       const into = prefix ? prefixes : this.#exact
-      into.set(name, stronger(into.get(name), level))
+      into.set(name, higherPrecedenceLevel(into.get(name), level))
     }
     const sorted = [...prefixes].sort(([left], [right]) => (left < right ? -1 : 1))
     this.#prefixes = sorted.map(([name]) => name)

@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Clock, messageOf } from '#base'
-import { checkTlsIdentity, pemTextOf } from '#codec'
+import { checkTlsIdentity, decodePemFileText } from '#codec'
 import type { TlsIdentity } from '#net'
 import { agentError } from './agent-errors.ts'
 import type { TlsInterfaceConfig } from './config/runtime.ts'
@@ -29,7 +29,7 @@ export function readTlsFile(setting: string, path: string): string {
 
 function readPem(setting: string, path: string): string {
   try {
-    return pemTextOf(readFileSync(path), path)
+    return decodePemFileText(readFileSync(path), path)
   } catch (error) {
     throw agentError('TLS_FILE_UNREADABLE', { setting, path, reason: messageOf(error) }, error)
   }

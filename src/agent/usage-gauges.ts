@@ -3,7 +3,7 @@
  *
  * Source: Consul's public telemetry reference.
  */
-import { type Clock, CONSUL_VERSION, type Labels, type Metrics, ProcessUse } from '#base'
+import { type Clock, CONSUL_VERSION, type Labels, type Metrics, ProcessUsage } from '#base'
 import { CONFIG_ENTRY_KINDS } from '#codec'
 import { type ConnectedProxy, usageOf } from '#endpoints'
 import type { GossipPool } from '#gossip'
@@ -29,7 +29,7 @@ export interface UsageGaugesDependencies {
 export class UsageGauges {
   readonly #datacenter: string
   readonly #dependencies: UsageGaugesDependencies
-  readonly #process = new ProcessUse()
+  readonly #process = new ProcessUsage()
   /** The state index at the last count. An unchanged catalog is not counted again. */
   #counted = -1
   #countAgainMs = Number.NEGATIVE_INFINITY

@@ -12,7 +12,7 @@ import { type Clock, CORES, cgroupLimits, eventLoopUtilization, type Logger, res
 const MAX_AUTOMATIC_WORKERS = 15
 export const SCALING_INTERVAL_MS = 5_000
 /** Workers stop after this long without load. */
-export const IDLE_MS = 30_000
+export const WORKER_IDLE_TIMEOUT_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
 export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
 /** Memory budget of all worker threads together, as a fraction of the memory that the server uses without them. */
@@ -93,7 +93,7 @@ export async function startWorkerScaling(
     idleMs = perS < thresholds.stopPerS ? idleMs + SCALING_INTERVAL_MS : 0
     if (growing !== undefined) return
     budget.noteThreads()
-    if (idleMs >= IDLE_MS && readers.count > 0) {
+    if (idleMs >= WORKER_IDLE_TIMEOUT_MS && readers.count > 0) {
       log.info('stopping idle worker threads', { running: readers.count })
       readers.stop()
     } else if (isBusy && perS >= thresholds.startPerS) {

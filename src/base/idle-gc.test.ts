@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
-import { collectWhenIdle, GARBAGE_BYTES, IDLE_CHECK_MS, MAX_HEAP_BYTES, ownHeap } from './idle-gc.ts'
+import { collectWhenIdle, IDLE_CHECK_MS, MAX_HEAP_BYTES, MIN_HEAP_GROWTH_BYTES, ownHeap } from './idle-gc.ts'
 
-const LIVE_BYTES = 10 * GARBAGE_BYTES
+const LIVE_BYTES = 10 * MIN_HEAP_GROWTH_BYTES
 
 test('collectWhenIdle() collects only a small heap that has grown, and only when idle', () => {
   const clock = new ManualClock()
@@ -20,12 +20,12 @@ test('collectWhenIdle() collects only a small heap that has grown, and only when
     return now.collected
   }
   assert.equal(collects(LIVE_BYTES + 1), true, 'garbage from startup')
-  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES - 1), false)
-  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES, 0.5), false)
-  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES), true)
+  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES - 1), false)
+  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES, 0.5), false)
+  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES), true)
   assert.equal(collects(MAX_HEAP_BYTES + 1), false)
   assert.equal(collects(LIVE_BYTES / 2), false)
-  assert.equal(collects(LIVE_BYTES / 2 + GARBAGE_BYTES), true, 'growth is measured from the shrunken heap size')
+  assert.equal(collects(LIVE_BYTES / 2 + MIN_HEAP_GROWTH_BYTES), true, 'growth is measured from the shrunken heap size')
   timer.cancel()
   assert.equal(collects(MAX_HEAP_BYTES), false)
 })
@@ -39,5 +39,5 @@ test('ownHeap() collects where Node allows it, and is undefined elsewhere', () =
     heap.collect()
     console.log(String(before - heap.usedBytes()))`
   const freed = execFileSync(process.execPath, ['--no-warnings', '--expose-gc', '-e', program], { encoding: 'utf8' })
-  assert.ok(Number(freed) > 5 * GARBAGE_BYTES, freed)
+  assert.ok(Number(freed) > 5 * MIN_HEAP_GROWTH_BYTES, freed)
 })

@@ -12,7 +12,7 @@ export const IDLE_CHECK_MS = 30_000
 /** A process is idle up to this event-loop utilization. */
 const IDLE_UTILIZATION = 0.03
 /** Minimum heap growth that justifies a collection. */
-export const GARBAGE_BYTES = 2_097_152
+export const MIN_HEAP_GROWTH_BYTES = 2_097_152
 /**
  * Maximum heap size at which a collection is forced. It is enough for the code of a federated server that serves
  * Envoys, plus a small catalog. A forced collection blocks the thread for 100 ms or more, so larger heaps are left to
@@ -62,7 +62,7 @@ export function collectWhenIdle(heap: Heap, clock: Clock): Timer {
     const isIdle = heap.busyShare() <= IDLE_UTILIZATION
     const usedBytes = heap.usedBytes()
     leastBytes = Math.min(leastBytes, usedBytes)
-    if (!isIdle || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < GARBAGE_BYTES) return
+    if (!isIdle || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < MIN_HEAP_GROWTH_BYTES) return
     heap.collect()
     leastBytes = heap.usedBytes()
   })

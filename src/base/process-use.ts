@@ -41,7 +41,7 @@ export function eventLoopUtilization(): () => number {
 }
 
 /** Measures memory use, and garbage collection pauses since this object was created. */
-export class ProcessUse {
+export class ProcessUsage {
   #pauseMs = 0
   #runs = 0
   readonly #observer = new PerformanceObserver((seen) => {

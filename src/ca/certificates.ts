@@ -10,18 +10,18 @@ import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
 import {
   CARoot,
   type CertificateRequest,
-  certificateNames,
   EMPTY_NAME,
   IssuedCert,
   issueMeshCertificate,
   issueSelfSigned,
   meshKeyIdentifier,
   meshName,
+  rawSubjectAndKeyIds,
   type Signer,
   serialBytes,
   summarizeCertificate,
 } from '#codec'
-import { PROVIDER } from './configuration.ts'
+import { BUILT_IN_CA_PROVIDER } from './configuration.ts'
 import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
 
 const MINUTE_MS = 60_000
@@ -47,12 +47,12 @@ export function certificateId(certificate: X509Certificate): string {
 
 /** Returns a certificate's subject key identifier. */
 export function keyIdOf(certificate: X509Certificate): string {
-  return colonHex(certificateNames(certificate.raw).subjectKeyId ?? meshKeyIdentifier(certificate.publicKey))
+  return colonHex(rawSubjectAndKeyIds(certificate.raw).subjectKeyId ?? meshKeyIdentifier(certificate.publicKey))
 }
 
 /** Returns a certificate's authority key identifier; empty if it has none. */
 export function authorityKeyIdOf(certificate: X509Certificate): string {
-  return colonHex(certificateNames(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
+  return colonHex(rawSubjectAndKeyIds(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
 }
 
 /** Whether a certificate has this CA as its issuer and was signed with the CA's key. */
@@ -90,7 +90,7 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
   return issueSelfSigned(
     {
       serial: BigInt(serial),
-      subject: meshName(`pri-${nameId}.${PROVIDER}.ca.${clusterId.slice(0, 8)}.consul`),
+      subject: meshName(`pri-${nameId}.${BUILT_IN_CA_PROVIDER}.ca.${clusterId.slice(0, 8)}.consul`),
       publicKey,
       notBeforeMs: nowMs,
       notAfterMs: nowMs + ttlMs,
@@ -108,7 +108,7 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
  */
 export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
-  const { subject, subjectKeyId } = certificateNames(root.raw)
+  const { subject, subjectKeyId } = rawSubjectAndKeyIds(root.raw)
   return issueMeshCertificate(
     {
       serial: BigInt(serial),

@@ -11,7 +11,7 @@ import { formatDuration, parseDuration } from '#base'
 import { CAConfiguration } from '#codec'
 import { caError } from './errors.ts'
 
-export const PROVIDER = 'consul'
+export const BUILT_IN_CA_PROVIDER = 'consul'
 const HOUR_MS = 3_600_000
 const NS_PER_MS = 1e6
 /** Minimum leaf TTL, which leaves time for renewal and rotation. */
@@ -55,7 +55,10 @@ export interface CheckedConfiguration {
 }
 
 /** The initial configuration of a federation. */
-export const DEFAULT_CONFIGURATION: CAConfiguration = CAConfiguration.of({ Provider: PROVIDER, Config: DEFAULT_TTLS })
+export const DEFAULT_CONFIGURATION: CAConfiguration = CAConfiguration.of({
+  Provider: BUILT_IN_CA_PROVIDER,
+  Config: DEFAULT_TTLS,
+})
 
 const KEYS = [
   'LeafCertTTL',
@@ -174,7 +177,7 @@ function givenOf(values: Values): CASettings['given'] {
  */
 export function checkConfiguration(configuration: CAConfiguration): CheckedConfiguration {
   const { Provider, Config, ForceWithoutCrossSigning } = configuration
-  if (Provider !== PROVIDER) throw caError('CA_UNKNOWN_PROVIDER', { provider: Provider })
+  if (Provider !== BUILT_IN_CA_PROVIDER) throw caError('CA_UNKNOWN_PROVIDER', { provider: Provider })
   const values = valuesOf(Config)
   const csrMaxPerSecond = numberOf(values, 'CSRMaxPerSecond', 50)
   if (csrMaxPerSecond < 0) throw badConfig('CSRMaxPerSecond must not be negative')

@@ -12,7 +12,7 @@ import { State } from '#state'
 import { type Engine, type KeyValueRecord, openMemory, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { SERIAL_BLOCK_SIZE } from './authority.ts'
-import { CADriver, type PrimaryAuthority } from './driver.ts'
+import { CADriver, type PrimaryCAClient } from './driver.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
 import { configured } from './testing/fixture.ts'
 
@@ -21,7 +21,7 @@ async function servers(
   context: TestContext,
   count: number,
   datacenter = 'dc1',
-  primary?: PrimaryAuthority,
+  primary?: PrimaryCAClient,
   given?: Engine,
 ) {
   const engine = given ?? (await openMemory())
@@ -137,7 +137,7 @@ test('secondary: only the leader requests an intermediate, followers sign with i
   const [primary] = await servers(context, 2)
   await primary.driver.lead()
   let asked = 0
-  const authority: PrimaryAuthority = {
+  const authority: PrimaryCAClient = {
     roots: async (minIndex, signal) => {
       if (minIndex > 0) await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
       const stored = primary.state.read((tx) => tx.caRoots()).value

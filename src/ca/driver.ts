@@ -50,7 +50,7 @@ const MAX_CONFLICT_ATTEMPTS = 32
 const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
 /** The calls that a secondary makes to the primary datacenter's CA. */
-export interface PrimaryAuthority {
+export interface PrimaryCAClient {
   /** ConnectCA.Roots, as a blocking query until the index exceeds `minIndex`. */
   roots(minIndex: number, signal: AbortSignal): Promise<IndexedCARoots>
   /** ConnectCA.SignIntermediate. */
@@ -66,7 +66,7 @@ export interface CADriverDependencies {
   /** False if no secondary datacenter can join. */
   readonly isFederated?: boolean
   /** A client for the primary's CA; absent in the primary datacenter. */
-  readonly primary?: PrimaryAuthority
+  readonly primary?: PrimaryCAClient
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -413,7 +413,7 @@ export class CADriver {
   }
 
   /** Watches the primary's roots from a secondary. */
-  async #watchPrimaryRoots(primary: PrimaryAuthority, signal: AbortSignal): Promise<void> {
+  async #watchPrimaryRoots(primary: PrimaryCAClient, signal: AbortSignal): Promise<void> {
     const { log } = this.#dependencies
     const backoff = new Backoff(ROOTS_RETRY, this.#dependencies)
     let index = 0

@@ -4,7 +4,7 @@
  */
 export { csrIdentity, keyPem } from './authority.ts'
 export { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
-export { CADriver, type PrimaryAuthority } from './driver.ts'
+export { CADriver, type PrimaryCAClient } from './driver.ts'
 export { caError } from './errors.ts'
 export { CertificateExpiries, type CertificateExpiry, type CertificateKind } from './expiry.ts'
 export { type LeafInput, leafsWakeAtMs, MAX_LEAFS, newLeafManager, stepLeafs } from './leaf-manager.ts'

@@ -20,7 +20,7 @@ const CLOCK_SKEW_MS = 60_000
 const TRIAL_TTL_MS = 3_600_000
 
 /** The context in which a root certificate will be used. */
-export interface RootUse {
+export interface RootCheckContext {
   readonly trustDomain: string
   readonly datacenter: string
   /** Whether the root has to sign the intermediates of secondary datacenters. */
@@ -29,12 +29,12 @@ export interface RootUse {
 }
 
 /** @throws CA_BAD_CONFIG */
-export function checkRoot(root: Signer, use: RootUse): void {
+export function checkRoot(root: Signer, use: RootCheckContext): void {
   const problem = rootProblem(root, use)
   if (problem !== undefined) throw caError('CA_BAD_CONFIG', { reason: `RootCert ${problem}` })
 }
 
-function rootProblem(root: Signer, use: RootUse): string | undefined {
+function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const wanted = `spiffe://${use.trustDomain}`
@@ -56,12 +56,12 @@ function rootProblem(root: Signer, use: RootUse): string | undefined {
  * Issues a trial intermediate. Trial certificates reuse the root's key, because the pure CA state machine cannot
  * generate keys. This is safe because they are discarded.
  */
-function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootUse): Signer {
+function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootCheckContext): Signer {
   const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })
   return signerFrom(makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS), root.key, 'RootCert')
 }
 
-function trialLeaf(signer: Signer, { trustDomain, datacenter, nowMs }: RootUse): X509Certificate {
+function trialLeaf(signer: Signer, { trustDomain, datacenter, nowMs }: RootCheckContext): X509Certificate {
   const id = serviceId(trustDomain, datacenter, 'trial')
   const request = parseCertificateRequest(createCertificateRequest({ key: signer.key, uris: [formatSpiffeId(id)] }))
   return new X509Certificate(makeLeaf(request, id, { signer, chain: [] }, 2, nowMs, TRIAL_TTL_MS).CertPEM)

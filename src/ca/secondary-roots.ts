@@ -52,7 +52,7 @@ export function checkedRoots(roots: RootsResponse): readonly CARoot[] {
   return distinct.map((row) => CARoot.of({ ...row, Active: row.ID === roots.ActiveRootID, SigningKey: '' }))
 }
 
-export function activeOf(rows: readonly CARoot[]): CARoot | undefined {
+export function activeRootOf(rows: readonly CARoot[]): CARoot | undefined {
   return rows.find(({ Active }) => Active)
 }
 
@@ -101,5 +101,5 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
  */
 export function rootOf(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
   const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))
-  return activeOf(issuers) ?? issuers.at(-1)
+  return activeRootOf(issuers) ?? issuers.at(-1)
 }

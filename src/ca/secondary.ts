@@ -43,7 +43,7 @@ import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
 import {
-  activeOf,
+  activeRootOf,
   checkedRoots,
   crossSignedOf,
   notAfterMs,
@@ -207,7 +207,7 @@ function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContex
     const text = `the primary's trust domain is now "${roots.TrustDomain}", it was "${trustDomainOf(state.clusterId)}"`
     effects.push({ kind: 'log', level: 'warn', text })
   }
-  const activeChanged = activeOf(state.primaryRoots)?.ID !== roots.ActiveRootID
+  const activeChanged = activeRootOf(state.primaryRoots)?.ID !== roots.ActiveRootID
   const updated = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
   const next = withPublishedRoots(updated, context.nowMs)
   if (changed(state, next)) effects.push(storeEffect(next))
@@ -255,7 +255,7 @@ function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number)
 
 /** Requests a new intermediate if one is needed and no request is in progress. */
 function reconcileIntermediate(state: SecondaryCA, { nowMs }: CAStepContext): Step<SecondaryCA> {
-  const active = activeOf(state.primaryRoots)
+  const active = activeRootOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
   if (hasIntermediateUnder(state, active.ID, nowMs)) return { state: { ...state, ...IDLE_STATE }, effects: [] }
   const isInProgress =
@@ -346,7 +346,8 @@ function activate(state: SecondaryCA, oldRootId: string | undefined, context: CA
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
   if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE_INTERMEDIATE_WARNING })
-  if (rootId === activeOf(state.primaryRoots)?.ID) return prependEffects(effects, reconcileIntermediate(next, context))
+  if (rootId === activeRootOf(state.primaryRoots)?.ID)
+    return prependEffects(effects, reconcileIntermediate(next, context))
   // An intermediate that was signed by an inactive root is better than no intermediate, but must be replaced. The next
   // attempt backs off like any other retry.
   return prependEffects(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT_ERROR, context))

@@ -12,7 +12,7 @@ import type { Clock } from '#base'
 export const MAX_SHARED_ENTRIES = 16_384
 
 /** Maximum staleness at which a worker serves from its cache. Beyond it, requests go to the main thread. */
-export const MAX_AGE_MS = 2_000
+export const MAX_WORKER_STALENESS_MS = 2_000
 
 /** Refers to a shared cache entry. It is valid while the slot has this generation. */
 export interface CacheHandle {

@@ -11,7 +11,7 @@ export {
   type ShareableDnsEntry,
 } from './dns-cache.ts'
 export { cacheError } from './errors.ts'
-export { type CacheHandle, Generations, MAX_AGE_MS, Pins } from './generations.ts'
+export { type CacheHandle, Generations, MAX_WORKER_STALENESS_MS, Pins } from './generations.ts'
 export {
   type CacheableQuery,
   type CachedResult,

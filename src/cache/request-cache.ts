@@ -14,7 +14,7 @@ const [FIRST_OF_GET = 0] = Buffer.from('G')
 /** Memory for the cached requests and their plans, without response bodies. */
 export const MAX_REQUEST_BYTES = 16 * 1024 * 1024
 /** Memory for the response bodies that the plans hold. */
-export const MAX_HELD_BYTES = 64 * 1024 * 1024
+export const MAX_CACHED_BODY_BYTES = 64 * 1024 * 1024
 /** Approximate size of a plan with its arguments and response headers. */
 const PLAN_BYTES = 1_536
 
@@ -65,7 +65,7 @@ export class RequestCache<R extends SizedRequest> {
     if (!isCacheable(bytes)) return
     this.#drop(bytes)
     const { heldBytes } = request.plan
-    if (heldBytes > MAX_HELD_BYTES) return
+    if (heldBytes > MAX_CACHED_BODY_BYTES) return
     this.#entries.set(bytes, { request, heldBytes })
     this.#requestBytes += requestBytes(bytes)
     this.#heldBytes += heldBytes
@@ -80,7 +80,7 @@ export class RequestCache<R extends SizedRequest> {
     return (
       this.#entries.size > MAX_CACHED_REQUESTS ||
       this.#requestBytes > MAX_REQUEST_BYTES ||
-      this.#heldBytes > MAX_HELD_BYTES
+      this.#heldBytes > MAX_CACHED_BODY_BYTES
     )
   }
 

@@ -8,7 +8,7 @@ import { type RequestHeaders, withBodyLength } from '#client'
 import type { AgentCheckType } from '#codec'
 import type { TlsIdentity } from '#net'
 import {
-  dialReason,
+  formatDialError,
   type Probe,
   type ProbeDependencies,
   probeTimeoutMs,
@@ -77,7 +77,7 @@ async function requestWithRedirects(
     } catch (error) {
       const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
       const address = formatHostPort(url.hostname.replace(/^\[|\]$/g, ''), port)
-      return failed(shown, limit.aborted ? TIMED_OUT : dialReason(address, error))
+      return failed(shown, limit.aborted ? TIMED_OUT : formatDialError(address, error))
     }
   }
 }

@@ -10,7 +10,7 @@ import { type TestContext, test } from 'node:test'
 import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData, status } from '@grpc/grpc-js'
 import { seededRandom } from '#base'
 import { GrpcHealthReply, GrpcHealthRequest } from '#codec'
-import { healthProblem, probeGrpc, probeH2Ping } from './http2.ts'
+import { grpcHealthFailureReason, probeGrpc, probeH2Ping } from './http2.ts'
 import { identity, listening, runProbe } from './testing/probe-fixture.ts'
 import { probeUdp } from './udp.ts'
 
@@ -100,14 +100,14 @@ test('probeH2Ping() passes when the PING is acknowledged, and uses TLS by defaul
   assert.equal(await status(old, true), 'critical')
 })
 
-test('healthProblem() fuzz: any bytes are a healthy response or a described problem', () => {
+test('grpcHealthFailureReason() fuzz: any bytes are a healthy response or a described problem', () => {
   const random = seededRandom(4)
   const answer = Buffer.from([0, 0, 0, 0, 2, 8, 1])
-  assert.equal(healthProblem({ 'grpc-status': '0' }, answer), undefined)
+  assert.equal(grpcHealthFailureReason({ 'grpc-status': '0' }, answer), undefined)
   for (let round = 0; round < 2_000; round++) {
     const bytes = Buffer.from(answer.subarray(0, random.int(answer.length + 1)))
     for (let n = random.int(3); n > 0 && bytes.length > 0; n--) bytes[random.int(bytes.length)] = random.int(256)
-    const problem = healthProblem({ 'grpc-status': '0' }, bytes)
+    const problem = grpcHealthFailureReason({ 'grpc-status': '0' }, bytes)
     assert.ok(problem === undefined ? bytes.at(-1) === 1 : problem.length > 0, bytes.toString('hex'))
   }
 })

@@ -9,7 +9,7 @@ import tls from 'node:tls'
 import { type HostPort, messageOf, parseHostPort } from '#base'
 import { type AgentCheckType, GRPC_HEALTH_CHECK, GRPC_SERVING, GrpcHealthReply, GrpcHealthRequest } from '#codec'
 import {
-  dialReason,
+  formatDialError,
   type Probe,
   type ProbeDependencies,
   probeTimeoutMs,
@@ -77,7 +77,7 @@ async function overHttp2(
     return new Promise<ProbeResult>((resolve) => {
       const onLimit = () => resolve(critical(`dial tcp ${address}: context deadline exceeded`))
       limit.addEventListener('abort', onLimit, { once: true })
-      session.on('error', (error) => resolve(critical(dialReason(address, error))))
+      session.on('error', (error) => resolve(critical(formatDialError(address, error))))
       session.on('close', () => resolve(critical(`dial tcp ${address}: EOF`)))
       session.on('connect', () => {
         if (socket instanceof tls.TLSSocket && socket.alpnProtocol !== 'h2') {
@@ -120,7 +120,7 @@ function queryHealth(session: ClientHttp2Session, service: string): Promise<stri
       else chunks.push(chunk)
     })
     stream.on('error', reject)
-    stream.on('close', () => resolve(healthProblem(facts, Buffer.concat(chunks))))
+    stream.on('close', () => resolve(grpcHealthFailureReason(facts, Buffer.concat(chunks))))
     stream.end(framed(GrpcHealthRequest.encode({ service })))
   })
 }
@@ -132,7 +132,7 @@ function framed(message: Buffer): Buffer {
 }
 
 /** Returns the problem that a gRPC health response reports, or undefined if the service is healthy. No I/O. */
-export function healthProblem(headers: IncomingHttpHeaders, body: Buffer): string | undefined {
+export function grpcHealthFailureReason(headers: IncomingHttpHeaders, body: Buffer): string | undefined {
   const status = headers['grpc-status']
   if (status === undefined) return `not a gRPC response, HTTP status ${headers[':status'] ?? 'unknown'}`
   if (status !== '0') return `rpc error: code = ${STATUS_NAMES[String(status)] ?? String(status).slice(0, 10)}`

@@ -62,7 +62,7 @@ export async function withProbeTimeout<T>(
 }
 
 /** Formats a connection error in Go's wording. */
-export function dialReason(address: string, error: unknown): string {
+export function formatDialError(address: string, error: unknown): string {
   if (codeOf(error) === 'ECONNREFUSED') return `dial tcp ${address}: connect: connection refused`
   return `dial tcp ${address}: ${messageOf(error) || codeOf(error)}`
 }

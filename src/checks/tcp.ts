@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 import tls from 'node:tls'
 import { parseHostPort } from '#base'
-import { dialReason, type Probe, probeTimeoutMs, tlsOptions, withProbeTimeout } from './probe.ts'
+import { formatDialError, type Probe, probeTimeoutMs, tlsOptions, withProbeTimeout } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
 /** Connects to the check's port and immediately closes the connection. */
@@ -26,7 +26,7 @@ export const probeTcp: Probe = (type, dependencies) => {
       socket.unref()
       const event = type.TCPUseTLS ? 'secureConnect' : 'connect'
       socket.on(event, () => finish({ status: 'passing', output: `TCP connect ${type.TCP}: Success` }))
-      socket.on('error', (error) => finish(critical(dialReason(type.TCP, error))))
+      socket.on('error', (error) => finish(critical(formatDialError(type.TCP, error))))
       socket.on('close', () => finish(critical(`dial tcp ${type.TCP}: EOF`)))
     })
   return withProbeTimeout(dependencies, probeTimeoutMs(type), dial)

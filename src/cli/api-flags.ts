@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HanseError, messageOf } from '#base'
 import { HttpClient, type HttpClientOptions, LoginClient } from '#client'
-import { pemTextOf, privateKeyFromPem } from '#codec'
+import { decodePemFileText, privateKeyFromPem } from '#codec'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -44,7 +44,7 @@ export const API_FLAGS: FlagSpecs = { ...CLIENT_FLAGS, ...SERVER_FLAGS }
 /** Reads a text file named by a flag or an environment variable. @throws FILE_UNREADABLE, TEXT_ENCODING */
 export function readTextFile(path: string): string {
   try {
-    return pemTextOf(readFileSync(path), path)
+    return decodePemFileText(readFileSync(path), path)
   } catch (error) {
     if (error instanceof HanseError) throw error
     throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)

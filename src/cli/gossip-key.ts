@@ -14,7 +14,7 @@ export async function unusedKeyWarning(
 ): Promise<string | undefined> {
   if (!dataDir || !key) return undefined
   // Imported lazily: this is server code that other commands do not need.
-  const { hasOtherGossipKeys } = await import('#gossip')
+  const { storedKeyringLacksKey: hasOtherGossipKeys } = await import('#gossip')
   try {
     if (!(await hasOtherGossipKeys(dataDir, key))) return undefined
     return `The gossip key in "encrypt" will be ignored, because the data directory "${dataDir}" has a keyring with different keys. To switch to this key, run \`hanse keyring -install KEY\` and then \`hanse keyring -use KEY\` while the server is running`

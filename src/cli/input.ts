@@ -4,7 +4,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { addAbortSignal } from 'node:stream'
 import { messageOf } from '#base'
-import { textOf } from '#codec'
+import { decodeFileText } from '#codec'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -42,7 +42,7 @@ function readFile(path: string): Buffer {
 /** Reads an argument's value as text. @throws FILE_UNREADABLE, INPUT_TOO_LARGE, TEXT_ENCODING */
 export async function readText(word: string, context: Pick<CommandContext, 'stdin' | 'signal'>): Promise<string> {
   const name = word === '-' ? 'standard input' : word.startsWith('@') ? word.slice(1) : 'the argument'
-  return textOf(await readInput(word, context), name)
+  return decodeFileText(await readInput(word, context), name)
 }
 
 /** Reads an argument's value as bytes. @throws FILE_UNREADABLE, INPUT_TOO_LARGE */

@@ -8,7 +8,7 @@ import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rm
 import { dirname, join, parse } from 'node:path'
 import type { LogRotation } from '#agent'
 import { type Clock, codeOf } from '#base'
-import { LossyLines, writeWhole } from './log-output.ts'
+import { LossyLineWriter, writeWhole } from './log-output.ts'
 
 const OWNER_ONLY = 0o600
 
@@ -21,7 +21,7 @@ export class LogFile {
   /** Size of the file, or the bytes written since the last failed rotation. */
   #bytes: number
   #sinceMs: number
-  readonly #lines = new LossyLines((text) => writeWhole(this.#file, text))
+  readonly #lines = new LossyLineWriter((text) => writeWhole(this.#file, text))
 
   /** @throws the file system error if the file cannot be opened */
   constructor(path: string, rotation: LogRotation, clock: Clock) {

@@ -6,9 +6,9 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { LossyLines, writeWhole } from './log-output.ts'
+import { LossyLineWriter, writeWhole } from './log-output.ts'
 
-test('LossyLines drops lines while the disk is full, and reports their count once it can write again', (context) => {
+test('LossyLineWriter drops lines while the disk is full, and reports their count once it can write again', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-log-'))
   const path = join(folder, 'log')
   const [disk, full] = [openSync(path, 'a'), openSync('/dev/full', 'a')]
@@ -17,7 +17,7 @@ test('LossyLines drops lines while the disk is full, and reports their count onc
     rmSync(folder, { recursive: true })
   })
   let file = disk
-  const lines = new LossyLines((text) => writeWhole(file, text))
+  const lines = new LossyLineWriter((text) => writeWhole(file, text))
   assert.equal(lines.write('one'), true)
   file = full
   assert.deepEqual([lines.write('two'), lines.write('three')], [false, false])

@@ -15,7 +15,7 @@ export function writeWhole(file: number, text: string): void {
 }
 
 /** Writes lines, counts those that fail, and reports the count as soon as a write succeeds again. */
-export class LossyLines {
+export class LossyLineWriter {
   readonly #write: (text: string) => void
   #lost = 0
   #reason = ''
@@ -46,7 +46,7 @@ export function logOutput(stdout: Writable): (line: string) => void {
   const file = fileOf(stdout)
   // Bypass Node's file stream, which closes permanently on the first error.
   if (file !== undefined) {
-    const lines = new LossyLines((text) => writeWhole(file, text))
+    const lines = new LossyLineWriter((text) => writeWhole(file, text))
     return (line) => void lines.write(line)
   }
   return (line) => {

@@ -3,7 +3,7 @@
  * again when the servers no longer know its ACL token.
  */
 import { readFileSync } from 'node:fs'
-import { textOf } from '#codec'
+import { decodeFileText } from '#codec'
 import { clientError } from './errors.ts'
 import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
 import { LOGIN } from './resources.ts'
@@ -72,7 +72,7 @@ export class LoginClient extends HttpClient {
     const { method, bearerTokenFile, datacenter, meta = {} } = this.#login
     const body = {
       AuthMethod: method,
-      BearerToken: textOf(readFileSync(bearerTokenFile), bearerTokenFile).trim(),
+      BearerToken: decodeFileText(readFileSync(bearerTokenFile), bearerTokenFile).trim(),
       Meta: meta,
     }
     const query = datacenter === undefined ? {} : { dc: datacenter }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { textOf } from './file-text.ts'
+import { decodeFileText } from './file-text.ts'
 
 const TEXT = 'key_prefix "büro/€/😀" {\n  policy = "read"\n}\n'
 
@@ -14,17 +14,17 @@ function utf16(text: string, order: 'little' | 'big'): Buffer {
   return order === 'little' ? bytes : bytes.swap16()
 }
 
-test('textOf() reads UTF-8 with and without a BOM, and UTF-16 in both byte orders', () => {
-  assert.equal(textOf(Buffer.from(TEXT), 'f'), TEXT)
-  assert.equal(textOf(Buffer.from(`\uFEFF${TEXT}`), 'f'), TEXT)
-  assert.equal(textOf(utf16(TEXT, 'little'), 'f'), TEXT)
-  assert.equal(textOf(utf16(TEXT, 'big'), 'f'), TEXT)
-  assert.equal(textOf(Buffer.alloc(0), 'f'), '')
+test('decodeFileText() reads UTF-8 with and without a BOM, and UTF-16 in both byte orders', () => {
+  assert.equal(decodeFileText(Buffer.from(TEXT), 'f'), TEXT)
+  assert.equal(decodeFileText(Buffer.from(`\uFEFF${TEXT}`), 'f'), TEXT)
+  assert.equal(decodeFileText(utf16(TEXT, 'little'), 'f'), TEXT)
+  assert.equal(decodeFileText(utf16(TEXT, 'big'), 'f'), TEXT)
+  assert.equal(decodeFileText(Buffer.alloc(0), 'f'), '')
 })
 
-test('textOf() rejects other encodings, and names the file and the line', () => {
+test('decodeFileText() rejects other encodings, and names the file and the line', () => {
   const refused = (bytes: Buffer, line: number) =>
-    assert.throws(() => textOf(bytes, 'p.hcl'), {
+    assert.throws(() => decodeFileText(bytes, 'p.hcl'), {
       code: 'TEXT_ENCODING',
       message: `Cannot read "p.hcl": line ${line} is not UTF-8: save the file as UTF-8`,
     })
@@ -37,13 +37,13 @@ test('textOf() rejects other encodings, and names the file and the line', () => 
   refused(Buffer.from('one\ntwo\n\xe2\x82', 'latin1'), 3)
 })
 
-test('textOf() decodes accepted input losslessly', () => {
+test('decodeFileText() decodes accepted input losslessly', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 2_000; round++) {
     const bytes = Buffer.from(Array.from({ length: 1 + random.int(12) }, () => random.int(256)))
     let text: string
     try {
-      text = textOf(bytes, 'f')
+      text = decodeFileText(bytes, 'f')
     } catch {
       continue
     }

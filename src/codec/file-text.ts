@@ -14,7 +14,7 @@ const NUL = 0
  * @param file - the file name for error messages
  * @throws HanseError TEXT_ENCODING with the first line that cannot be decoded
  */
-export function textOf(bytes: Uint8Array, file: string): string {
+export function decodeFileText(bytes: Uint8Array, file: string): string {
   const [first, second] = bytes
   if (first === 0xff && second === 0xfe) return decoded(bytes, file, 'utf-16le')
   if (first === 0xfe && second === 0xff) return decoded(bytes, file, 'utf-16be')
@@ -36,9 +36,9 @@ export function textOf(bytes: Uint8Array, file: string): string {
  *
  * @throws HanseError TEXT_ENCODING
  */
-export function pemTextOf(bytes: Uint8Array, file: string): string {
+export function decodePemFileText(bytes: Uint8Array, file: string): string {
   const isUtf16 = bytes[0] === 0xff || bytes[0] === 0xfe
-  return isUtf16 ? textOf(bytes, file) : new TextDecoder().decode(bytes)
+  return isUtf16 ? decodeFileText(bytes, file) : new TextDecoder().decode(bytes)
 }
 
 function decoded(bytes: Uint8Array, file: string, encoding: string): string {

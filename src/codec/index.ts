@@ -6,7 +6,7 @@ export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from
 export { FilterBudget } from './bexpr/bexpr-budget.ts'
 export { compileRegex } from './bexpr/bexpr-regex.ts'
 export { codecError } from './errors.ts'
-export { pemTextOf, textOf } from './file-text.ts'
+export { decodeFileText, decodePemFileText } from './file-text.ts'
 export { parseHcl } from './hcl/hcl.ts'
 export { goJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
 export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
@@ -18,7 +18,7 @@ export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileGroups } from './regex/regex-groups.ts'
-export { withLegacyForm, withoutDatacenters } from './schema/legacy-form.ts'
+export { downgradeDatacenterIntentions, withLegacyForm } from './schema/legacy-form.ts'
 export {
   any,
   bool,
@@ -104,9 +104,9 @@ export {
   signerFromPem,
 } from './x509/x509-issue.ts'
 export {
-  certificateNames,
   certificatesFromPem,
   privateKeyFromPem,
+  rawSubjectAndKeyIds,
   splitPem,
   summarizeCertificate,
 } from './x509/x509-read.ts'

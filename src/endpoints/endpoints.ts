@@ -39,7 +39,7 @@ import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from 
 import { PrimaryVerifier } from './primary-verifier.ts'
 import { sourceNodeOf } from './query-key.ts'
 import {
-  checkCaller,
+  authorizeServerOnlyCall,
   forwardingTarget,
   leaderCall,
   type RoutingContext,
@@ -295,7 +295,7 @@ export class Endpoints {
     args: A,
     options: CallOptions & WireContext,
   ): Promise<Buffer> {
-    checkCaller(operation, args, options, this)
+    authorizeServerOnlyCall(operation, args, options, this)
     const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const result = await this.#reads.result(operation, args, options)
@@ -309,7 +309,7 @@ export class Endpoints {
     args: A,
     options: CallOptions & WireContext,
   ): Promise<Buffer> {
-    checkCaller(operation, args, options, this)
+    authorizeServerOnlyCall(operation, args, options, this)
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
     const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) {

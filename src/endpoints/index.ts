@@ -50,9 +50,9 @@ export { allOperations } from './operations.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export {
-  coexistsWithCopies,
   describeDataAtRisk,
-  isReplicatedPrimary,
+  hasOriginalAndMigratedAclObjects,
+  isSamePrimaryAsBefore,
   knownPrimary,
   matchesPrimary,
   NO_REPLICATED_PRIMARY,

@@ -13,7 +13,7 @@ import type { State } from '#state'
 import { isTrustedPrimary, knownPrimary } from './operator/known-primary.ts'
 
 /** A response that may carry the identity of the datacenter that served it. */
-export interface SourcedResponse {
+export interface ResponseWithSourceIdentity {
   readonly SourceRoots: PrimaryRoots | null
 }
 
@@ -47,7 +47,7 @@ export class PrimaryVerifier {
    * @returns undefined if the response is not trusted
    * @throws the lookup's error
    */
-  async verifiedLookup<T extends SourcedResponse>(
+  async verifiedLookup<T extends ResponseWithSourceIdentity>(
     lookup: () => Promise<T>,
     { wasGood, own }: LookupOptions,
   ): Promise<T | undefined> {
@@ -63,7 +63,7 @@ export class PrimaryVerifier {
   }
 
   /** @param isTrusted - checks whether the primary is the trusted one */
-  async #lookup<T extends SourcedResponse>(
+  async #lookup<T extends ResponseWithSourceIdentity>(
     lookup: () => Promise<T>,
     isTrusted: () => Promise<boolean>,
   ): Promise<T | undefined> {

@@ -57,7 +57,7 @@ export function rejectMisdirectedPrimaryCall(
 }
 
 /** The identity of an RPC client. */
-export interface WireCaller {
+export interface RpcClientIdentity {
   /** The client's address, for logging. */
   readonly remote: string
   /**
@@ -68,10 +68,10 @@ export interface WireCaller {
 }
 
 /** Rejects a server-only call from a client that is not a permitted server. @throws HanseError SERVERS_ONLY */
-export function checkCaller<A extends RoutedArgs>(
+export function authorizeServerOnlyCall<A extends RoutedArgs>(
   operation: OperationBase<A, unknown>,
   args: A,
-  { isServerOf, remote }: WireCaller,
+  { isServerOf, remote }: RpcClientIdentity,
   here: Datacenters,
 ): void {
   const datacenter = operation.callers?.(args, here)

@@ -56,7 +56,8 @@ export const federationError = errorTable({
   PRIMARY_SERVER_BEHIND: {
     status: 500,
     message: () => 'Cannot replicate from the primary: the responding server has lost its connection to the store',
-    hint: () => 'to check that all servers in the primary can reach the store, run there: hanse operator autopilot state',
+    hint: () =>
+      'to check that all servers in the primary can reach the store, run there: hanse operator autopilot state',
   },
   OWN_DATA: {
     status: 500,
@@ -71,7 +72,8 @@ export const federationError = errorTable({
     status: 500,
     message: ({ type }: { type: string }) =>
       `Cannot replicate ${type} from the primary: the replication token cannot read all of them`,
-    hint: () => 'add these rules to the policy of the replication token: operator = "write", service_prefix "" { policy = "read" intentions = "read" }',
+    hint: () =>
+      'add these rules to the policy of the replication token: operator = "write", service_prefix "" { policy = "read" intentions = "read" }',
   },
   STATUS_OF_CONSUL: {
     status: 501,

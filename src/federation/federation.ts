@@ -3,7 +3,7 @@
  * diagnostics.
  */
 import { type Clock, formatHostPort, type Logger, type Metrics, type Random } from '#base'
-import type { CertificateExpiry, PrimaryAuthority } from '#ca'
+import type { CertificateExpiry, PrimaryCAClient } from '#ca'
 import { ACLReplicationStatus, type FederationState, FederationStateRequest, type ReportingServer } from '#codec'
 import { type AnyOperation, type Endpoints, federationState } from '#endpoints'
 import type { GossipEvent, GossipPool } from '#gossip'
@@ -21,7 +21,7 @@ import { Replicators } from './replication/replicators.ts'
 import { Diagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
 import type { FederationStatus } from './status/status.ts'
-import { requireHanse, type StatusOperation, statusOperation } from './status/status-call.ts'
+import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
 import { WanRouter } from './wan/router.ts'
 import { asServer } from './wan/servers.ts'
 import { WanFlood } from './wan/wan-flood.ts'
@@ -167,7 +167,7 @@ export class Federation {
    * @throws STATUS_OF_CONSUL
    */
   requireStatusOf(datacenter: string): void {
-    requireHanse(datacenter, this.router.servers(datacenter), 'STATUS_OF_CONSUL')
+    requireHanseServers(datacenter, this.router.servers(datacenter), 'STATUS_OF_CONSUL')
   }
 
   /**
@@ -175,7 +175,7 @@ export class Federation {
    * @throws PROXIES_OF_CONSUL
    */
   requireProxiesOf(datacenter: string): void {
-    requireHanse(datacenter, this.router.servers(datacenter), 'PROXIES_OF_CONSUL')
+    requireHanseServers(datacenter, this.router.servers(datacenter), 'PROXIES_OF_CONSUL')
   }
 
   /** Returns why a secondary is degraded; undefined if it is not. */
@@ -200,7 +200,7 @@ export class Federation {
    * Returns a client of the primary's CA.
    * @param token - returns the current replication token
    */
-  authority(token: () => string): PrimaryAuthority {
+  authority(token: () => string): PrimaryCAClient {
     return createPrimaryCaClient(() => this.#connected, this.#options.primaryDatacenter, token, this.identity)
   }
 

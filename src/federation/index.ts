@@ -11,7 +11,7 @@ export { Reachability } from './gateways/reachability.ts'
 export { type PrimaryList, Replicator } from './replication/replication.ts'
 export { exportFederationSecret, gossipKeyInUse } from './secret/export-secret.ts'
 export { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret/secret.ts'
-export { secretFlaws } from './secret/secret-check.ts'
+export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { federationSettings } from './secret/server-settings.ts'
 export type { CertificateStatus, DatacenterStatus, FederationProblem, FederationStatus } from './status/status.ts'
 export { LocalServers } from './wan/local-servers.ts'
@@ -20,7 +20,7 @@ export {
   concernsServers,
   datacentersWithoutServers,
   isServerCertificate,
-  serversWithoutCallerDatacenters,
+  serversWithoutScopedIntentions,
   serverTags,
 } from './wan/servers.ts'
 export { WanFlood } from './wan/wan-flood.ts'

@@ -1,7 +1,7 @@
 /**
  * Client with which a secondary's CA calls the primary's CA through the mesh gateways.
  */
-import type { PrimaryAuthority } from '#ca'
+import type { PrimaryCAClient } from '#ca'
 import { CASignRequest, DCSpecificRequest } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { PrimaryIdentity } from './replication/primary-identity.ts'
@@ -20,7 +20,7 @@ export function createPrimaryCaClient(
   primaryDatacenter: string,
   token: () => string,
   identity: Pick<PrimaryIdentity, 'check'>,
-): PrimaryAuthority {
+): PrimaryCAClient {
   return {
     roots: async (minIndex, signal) => {
       const request = { Datacenter: primaryDatacenter, MinQueryIndex: minIndex, MaxQueryTime: ROOTS_WAIT_NS }

@@ -15,7 +15,7 @@ import { eventually } from '../../test/support/eventually.ts'
 import type { Gossip, GossipEvent, GossipOptions, GossipPool, WanCarrier } from './api.ts'
 import { startGossip } from './gossip.ts'
 import type { GossipTiming } from './pool/timing.ts'
-import { Alive, encodeMessage, IndirectPing, MESSAGE, OUR_VERSIONS, Ping } from './swim/messages.ts'
+import { Alive, encodeMessage, IndirectPing, LOCAL_PROTOCOL_VERSIONS, MESSAGE, Ping } from './swim/messages.ts'
 
 const KEY = 'cg8StVXbQJ0gPvMd9o7yrg=='
 const OTHER_KEY = 'HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8='
@@ -314,7 +314,14 @@ test('a message with a port above 65535 is dropped, and the thread keeps running
       Nack: false,
       ...from,
     }),
-    encodeMessage(MESSAGE.alive, Alive, { Incarnation: 1, Node: 'c', Addr, Port, Meta: null, Vsn: OUR_VERSIONS }),
+    encodeMessage(MESSAGE.alive, Alive, {
+      Incarnation: 1,
+      Node: 'c',
+      Addr,
+      Port,
+      Meta: null,
+      Vsn: LOCAL_PROTOCOL_VERSIONS,
+    }),
     encodeMessage(MESSAGE.ping, Ping, { SeqNo: 3, Node: 'a', ...from }),
   ]
   for (const message of messages) stranger.send(message, a.lan.port, '127.0.0.1')

@@ -70,7 +70,7 @@ export type ToThread =
   | { readonly kind: 'shutdown' }
 
 /** Properties of a pool that are only known once its sockets are bound. */
-export interface PoolFacts {
+export interface BoundPoolInfo {
   readonly localName: string
   readonly bindAddress: string
   readonly port: number
@@ -78,7 +78,7 @@ export interface PoolFacts {
 }
 
 export type FromThread =
-  | { readonly kind: 'ready'; readonly lan: PoolFacts; readonly wan?: PoolFacts }
+  | { readonly kind: 'ready'; readonly lan: BoundPoolInfo; readonly wan?: BoundPoolInfo }
   | { readonly kind: 'startFailed'; readonly error: ErrorMessage }
   | { readonly kind: 'reply'; readonly id: number; readonly reply: PoolReply }
   | { readonly kind: 'refused'; readonly id: number; readonly error: ErrorMessage }

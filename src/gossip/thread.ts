@@ -28,9 +28,9 @@ import { Transport } from './pool/transport.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import { TRUSTED_CAS_TAG } from './serf/merge-check.ts'
 import {
+  type BoundPoolInfo,
   copyForThread,
   type FromThread,
-  type PoolFacts,
   type ThreadOptions,
   type ToThread,
   toBuffer,
@@ -89,7 +89,7 @@ class GossipThread {
     }
   }
 
-  async #openPool(name: PoolName, localName: string, options: PoolOptions): Promise<PoolFacts> {
+  async #openPool(name: PoolName, localName: string, options: PoolOptions): Promise<BoundPoolInfo> {
     const { datacenter, nodeId, dataDir, disableKeyringFile } = this.#options
     const membersPath = dataDir && join(dataDir, 'serf', `${name === 'lan' ? 'local' : 'remote'}.snapshot`)
     const keyringPath = disableKeyringFile || !dataDir ? undefined : keyringPathIn(dataDir, name)

@@ -205,7 +205,8 @@ export const kubernetesError = errorTable({
     status: 409,
     message: ({ domain, reason }: { domain: string; address: string; reason: string }) =>
       `Cannot add "${domain}" to the cluster's DNS safely: ${reason}`,
-    hint: ({ address }: { address: string }) => `fix this, or configure cluster DNS manually to forward the domain to ${address}`,
+    hint: ({ address }: { address: string }) =>
+      `fix this, or configure cluster DNS manually to forward the domain to ${address}`,
   },
   DNS_NODE_LOCAL: {
     status: 409,

@@ -4,7 +4,7 @@
  */
 
 export { inClusterApi, SERVICE_ACCOUNT_FOLDER } from './api/in-cluster.ts'
-export { configureClusterDns, corefileWith } from './commands/cluster-dns.ts'
+export { addServerBlock, configureClusterDns } from './commands/cluster-dns.ts'
 export { clusterStatus } from './commands/cluster-status.ts'
 export { ClusterTools } from './commands/cluster-tools.ts'
 export { federate } from './commands/federate.ts'

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { certificatesFromPem, createCertificate, summarizeCertificate } from '#codec'
-import { filesOf, newPrimaryMaterial, renewCertificate, setUp } from './datacenter-files.ts'
+import { filesOf, newPrimarySetupData, renewCertificate, setUp } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 
 const DAY_MS = 86_400_000
@@ -22,7 +22,7 @@ test('renewCertificate() reissues an expiring certificate from the same CA, and 
   assert.ok(made)
   const plan = { ...made, directory: root }
   const files = filesOf(plan)
-  const material = newPrimaryMaterial('dc1', safeguards)
+  const material = newPrimarySetupData('dc1', safeguards)
   setUp(plan, material, 'etcd')
 
   const fresh = readFileSync(files.cert, 'utf8')

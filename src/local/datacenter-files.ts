@@ -14,7 +14,7 @@ import {
   summarizeCertificate,
 } from '#codec'
 import { type FederationSecret, federationSettings } from '#federation'
-import { type DatacenterPlan, type Safeguards, type ServerPlan, serversOf } from './plan.ts'
+import { type DatacenterPlan, type LocalSecuritySettings, type ServerPlan, serversOf } from './plan.ts'
 
 const CA_DAYS = 1825
 const CERTIFICATE_DAYS = 365
@@ -64,7 +64,7 @@ const writeSecret = (path: string, text: string) => writeFileSync(path, text, { 
  * The secrets and settings needed to set up a datacenter. The primary generates them, and a secondary reads them from
  * the federation secret.
  */
-export interface DatacenterMaterial {
+export interface DatacenterSetupData {
   readonly ca: PemPair
   readonly gossipKey: string | undefined
   readonly primaryDatacenter: string
@@ -75,7 +75,10 @@ export interface DatacenterMaterial {
 }
 
 /** Generates the CA and the gossip key of a new primary. */
-export function newPrimaryMaterial(name: string, { acls, gossipEncryption }: Safeguards): DatacenterMaterial {
+export function newPrimarySetupData(
+  name: string,
+  { acls, gossipEncryption }: LocalSecuritySettings,
+): DatacenterSetupData {
   return {
     ca: createCertificateAuthority({ days: CA_DAYS, domain: DOMAIN }, environment),
     gossipKey: gossipEncryption ? systemRandom.bytes(32).toString('base64') : undefined,
@@ -87,7 +90,7 @@ export function newPrimaryMaterial(name: string, { acls, gossipEncryption }: Saf
 }
 
 /** Extracts a secondary's setup data from the federation secret. */
-export function secondaryMaterial(secret: FederationSecret): DatacenterMaterial {
+export function secondarySetupData(secret: FederationSecret): DatacenterSetupData {
   return {
     ca: { certPem: secret.caCert, keyPem: secret.caKey },
     gossipKey: secret.gossipEncryptionKey,
@@ -138,7 +141,7 @@ export function renewCertificate(plan: DatacenterPlan): void {
 }
 
 /** Writes the certificates and server configuration files. */
-export function setUp(plan: DatacenterPlan, material: DatacenterMaterial, etcd: string): void {
+export function setUp(plan: DatacenterPlan, material: DatacenterSetupData, etcd: string): void {
   const files = filesOf(plan)
   writeFileSync(files.caCert, material.ca.certPem, { mode: 0o644 })
   writeSecret(files.caKey, material.ca.keyPem)
@@ -193,7 +196,7 @@ export interface ServerPosition {
 /** Returns the configuration file of one server, using Consul's keys. */
 export function serverConfig(
   { plan, server, position, etcd }: ServerPosition,
-  material: DatacenterMaterial,
+  material: DatacenterSetupData,
 ): Readonly<Record<string, unknown>> {
   const files = filesOf(plan)
   const { ports, node } = server

@@ -18,15 +18,15 @@ import {
   tokenOwnersIn,
 } from './access.ts'
 import {
-  type DatacenterMaterial,
+  type DatacenterSetupData,
   etcdBinary,
   filesOf,
   isSetUp,
-  newPrimaryMaterial,
+  newPrimarySetupData,
   readCa,
   renewCertificate,
   replaceReplicationToken,
-  secondaryMaterial,
+  secondarySetupData,
   setUp,
 } from './datacenter-files.ts'
 import { localError } from './errors.ts'
@@ -39,7 +39,7 @@ import {
   upstreamDatacenterOf,
 } from './plan.ts'
 import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
-import { isEmptied, markSeeded, seededAmong } from './seeding.ts'
+import { isDataDeleted, markSeeded, seededDatacenters } from './seeding.ts'
 
 /** Delay before restarting a server that exited, in a datacenter with several servers. */
 const RESTART_MS = 1_000
@@ -77,8 +77,8 @@ export class FederationRun {
   constructor(options: RunOptions) {
     this.#options = options
     const { datacenters } = options.plan
-    this.#emptied = new Set(datacenters.filter(isEmptied))
-    this.#seeded = new Set(seededAmong(datacenters))
+    this.#emptied = new Set(datacenters.filter(isDataDeleted))
+    this.#seeded = new Set(seededDatacenters(datacenters))
   }
 
   get processes(): readonly LocalProcess[] {
@@ -123,7 +123,7 @@ export class FederationRun {
     const resumed = isSetUp(primary)
     const etcd = etcdBinary(this.#options.env)
     for (const plan of this.#options.plan.datacenters.filter(isSetUp)) renewCertificate(plan)
-    if (!resumed) setUp(primary, newPrimaryMaterial(primary.name, this.#options.plan), etcd)
+    if (!resumed) setUp(primary, newPrimarySetupData(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)
     if (!this.#seeded.has(primary)) {
@@ -388,10 +388,10 @@ export class FederationRun {
     return manifest
   }
 
-  #importSecret(plan: DatacenterPlan, manifest: string): DatacenterMaterial {
+  #importSecret(plan: DatacenterPlan, manifest: string): DatacenterSetupData {
     const { secret } = filesOf(plan)
     writeFileSync(secret, manifest, { mode: 0o600 })
-    return secondaryMaterial(parseFederationSecret(manifest, secret))
+    return secondarySetupData(parseFederationSecret(manifest, secret))
   }
 
   /**

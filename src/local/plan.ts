@@ -59,13 +59,13 @@ export interface DatacenterPlan {
 }
 
 /** The federation's optional security features. TLS between servers is always enabled. */
-export interface Safeguards {
+export interface LocalSecuritySettings {
   /** ACLs with a default deny policy. */
   readonly acls: boolean
   readonly gossipEncryption: boolean
 }
 
-export interface LocalPlan extends Safeguards {
+export interface LocalPlan extends LocalSecuritySettings {
   /** The first entry is the primary. */
   readonly datacenters: readonly DatacenterPlan[]
 }
@@ -151,7 +151,7 @@ export async function makePlan(
     basePort,
     envoy = false,
   }: { readonly servers: number; readonly basePort: number | undefined; readonly envoy?: boolean },
-  safeguards: Safeguards,
+  safeguards: LocalSecuritySettings,
 ): Promise<LocalPlan> {
   if (!Number.isInteger(servers) || servers < 1 || servers > MAX_SERVERS) {
     throw localError('UP_SERVERS', { value: servers, limit: MAX_SERVERS })

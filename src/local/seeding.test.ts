@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { filesOf } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
-import { markSeeded, seededAmong } from './seeding.ts'
+import { markSeeded, seededDatacenters } from './seeding.ts'
 
 test('a federation is seeded again only if all of its data is currently gone', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-seeding-'))
@@ -16,7 +16,7 @@ test('a federation is seeded again only if all of its data is currently gone', a
   const safeguards = { acls: true, gossipEncryption: true }
   const { datacenters } = await makePlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
   const [first = '', second = ''] = datacenters.map((plan) => filesOf(plan).server(0).data)
-  const seeded = () => seededAmong(datacenters).map(({ name }) => name)
+  const seeded = () => seededDatacenters(datacenters).map(({ name }) => name)
   for (const plan of datacenters) {
     mkdirSync(plan.directory, { recursive: true })
     markSeeded(plan)

@@ -22,7 +22,7 @@ export function markSeeded(plan: DatacenterPlan): void {
  * Whether the data of all servers in a datacenter has been deleted. Data behind a symlink or in a custom location never
  * counts as deleted, because it may be only temporarily unavailable.
  */
-export function isEmptied(plan: DatacenterPlan): boolean {
+export function isDataDeleted(plan: DatacenterPlan): boolean {
   return serversOf(plan).every((_, position) => {
     const { config, data } = filesOf(plan).server(position)
     if (lstatSync(data, { throwIfNoEntry: false })) return false
@@ -38,10 +38,10 @@ export function isEmptied(plan: DatacenterPlan): boolean {
  * @throws UP_PRIMARY_EMPTIED if the primary's data is gone but a secondary still has data, which that secondary would
  *   not discard
  */
-export function seededAmong(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
+export function seededDatacenters(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
   const [primary] = datacenters
-  if (primary === undefined || !isMarked(primary) || !isEmptied(primary)) return datacenters.filter(isMarked)
-  const other = datacenters.find((plan) => !isEmptied(plan))
+  if (primary === undefined || !isMarked(primary) || !isDataDeleted(primary)) return datacenters.filter(isMarked)
+  const other = datacenters.find((plan) => !isDataDeleted(plan))
   if (other) throw localError('UP_PRIMARY_EMPTIED', { path: primary.directory, other: other.name })
   return []
 }

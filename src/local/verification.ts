@@ -157,7 +157,9 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   const checked = await command(at, ['intention', 'check', ...pair], options)
   if (/^Denied/m.test(checked.output) && !(await call(at, options.signal)).answered) {
     options.print(`\nThe call from ${pair.join(' to ')} cannot be verified: no intention allows it any more.`)
-    options.print(`hint: allow the call, and start again. To allow the call, run: hanse intention create -replace '*' ${pair[1]}`)
+    options.print(
+      `hint: allow the call, and start again. To allow the call, run: hanse intention create -replace '*' ${pair[1]}`,
+    )
     return false
   }
   if (!(await callUntil(at, 'answered', options))) return false

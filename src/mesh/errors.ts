@@ -39,7 +39,8 @@ export const meshError = errorTable({
     status: 500,
     message: ({ proxy, what }: { proxy: string; what: string }) =>
       `Failed to build config for proxy "${proxy}": ${what}`,
-    hint: () => "to check the proxy's registration, request /v1/agent/service/<id>, or run: hanse catalog services -tags",
+    hint: () =>
+      "to check the proxy's registration, request /v1/agent/service/<id>, or run: hanse catalog services -tags",
   },
   UNKNOWN_PROXY: {
     status: 404,

@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { dialTcp } from './dial.ts'
-import { dropRest, MAX_HEADER_BYTES, readHeader, writeWithHeader } from './header-and-body.ts'
+import { discardRemainingInput, MAX_HEADER_BYTES, readHeader, writeWithHeader } from './header-and-body.ts'
 
 /** A msgpack string. */
 const text = (value: string) => Buffer.concat([Buffer.from([0xa0 | value.length]), Buffer.from(value)])
@@ -58,7 +58,7 @@ test('a rejection sent before the body has arrived still reaches the client', as
     async (socket) => {
       const asked = await readHeader(socket)
       for await (const _ of asked.rest) break
-      dropRest(socket)
+      discardRemainingInput(socket)
       await writeWithHeader(socket, text('refused'))
     },
     async (socket) => {

@@ -56,7 +56,7 @@ async function* restOf(first: Buffer, chunks: AsyncIterator<unknown>): AsyncGene
  * Discards the rest of a stream that is no longer being read. Unread data would reset the connection before the reply
  * is sent.
  */
-export function dropRest(stream: Duplex): void {
+export function discardRemainingInput(stream: Duplex): void {
   stream.removeAllListeners('readable')
   stream.resume()
 }

@@ -18,7 +18,7 @@ export {
 export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
 export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
-export { dropRest, readHeader, writeHeader, writeWithHeader } from './header-and-body.ts'
+export { discardRemainingInput, readHeader, writeHeader, writeWithHeader } from './header-and-body.ts'
 export { LimitedLog, limitedLogger } from './limited-log.ts'
 export { listenError, listeningAddress, listenOn } from './listen.ts'
 export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'

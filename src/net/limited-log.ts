@@ -11,7 +11,7 @@ export const LOG_INTERVAL_MS = 10_000
  */
 const RECURRENCE_WINDOW_MS = 300_000
 /** Maximum number of rate-limit keys that are tracked. All further keys share one rate limit. */
-export const MAX_SUBJECTS = 256
+export const MAX_RATE_LIMIT_KEYS = 256
 const OTHERS = 'others'
 
 type Level = 'debug' | 'warn' | 'error'
@@ -30,7 +30,7 @@ export class LimitedLog {
    * @param maxSubjects - the maximum number of rate-limit keys, which also bounds the lines per interval; keep it small
    *   if clients control the keys
    */
-  constructor(log: Logger, clock: Clock = systemClock, maxSubjects = MAX_SUBJECTS) {
+  constructor(log: Logger, clock: Clock = systemClock, maxSubjects = MAX_RATE_LIMIT_KEYS) {
     this.#maxSubjects = maxSubjects
     this.#log = log
     this.#clock = clock

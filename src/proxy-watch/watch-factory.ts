@@ -65,7 +65,10 @@ class SharedChain implements WatchHandle {
       } catch (error) {
         const chain = this.#lastValid ?? placeholder(tx)
         const facts = { service: chain.ServiceName, error: messageOf(error) }
-        this.#log.warn('failed to compile a discovery chain: proxies keep the last valid version of the chain, if any', facts)
+        this.#log.warn(
+          'failed to compile a discovery chain: proxies keep the last valid version of the chain, if any',
+          facts,
+        )
         return chain
       }
     })

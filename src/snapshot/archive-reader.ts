@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { codeOf, HanseError, messageOf } from '#base'
-import { META_FILE, STATE_FILE, SUMS_FILE, sumsText } from './archive-writer.ts'
+import { formatSha256Sums, META_FILE, STATE_FILE, SUMS_FILE } from './archive-writer.ts'
 import { ByteQueue } from './byte-queue.ts'
 import { snapshotError } from './errors.ts'
 import { MAX_META_BYTES, MAX_STATE_BYTES, MAX_SUMS_BYTES } from './limits.ts'
@@ -109,7 +109,7 @@ async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> 
   const stateSum = await readState(bytes, meta, sink)
   const sums = await readSmallFile(bytes, SUMS_FILE, MAX_SUMS_BYTES)
   const metaSum = createHash('sha256').update(metaBytes).digest('hex')
-  if (sums.toString('latin1') !== sumsText(metaSum, stateSum))
+  if (sums.toString('latin1') !== formatSha256Sums(metaSum, stateSum))
     throw damaged('its contents do not match their checksums')
   await expectEnd(bytes)
   return meta

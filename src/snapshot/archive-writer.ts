@@ -14,7 +14,7 @@ export const SUMS_FILE = 'SHA256SUMS'
 const MS_PER_S = 1000
 
 /** The text of SHA256SUMS, in the form that `sha256sum` prints and checks. */
-export function sumsText(metaSum: string, stateSum: string): string {
+export function formatSha256Sums(metaSum: string, stateSum: string): string {
   return `${metaSum}  ${META_FILE}\n${stateSum}  ${STATE_FILE}\n`
 }
 
@@ -45,7 +45,7 @@ function filesOf(meta: SnapshotMeta, state: ArchiveState): readonly TarFile[] {
   return [
     file(META_FILE, metaBytes),
     { name: STATE_FILE, size: meta.Size, chunks: state.chunks },
-    file(SUMS_FILE, Buffer.from(sumsText(metaSum, state.sum))),
+    file(SUMS_FILE, Buffer.from(formatSha256Sums(metaSum, state.sum))),
   ]
 }
 

@@ -10,7 +10,7 @@ import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult
 import { stateError } from './errors.ts'
 import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
 import type { MigrationPlan } from './migration.ts'
-import { inTransactions, isOld, OldRecords } from './migrations.ts'
+import { isOld, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
 import { Tables } from './tables.ts'
 import { type StateWatch, Watches } from './watches.ts'
 
@@ -189,9 +189,9 @@ export class StoreFollower {
     throw stateError('STATE_STREAM_LOST', { reason: 'other servers keep changing the index base' })
   }
 
-  async #loadOnce(base: number): Promise<LoadedTables & { readonly old: OldRecords }> {
+  async #loadOnce(base: number): Promise<LoadedTables & { readonly old: MigrationInputCollector }> {
     const tables = new Tables(base)
-    const old = new OldRecords()
+    const old = new MigrationInputCollector()
     let header = NO_HEADER
     const loaded = await this.#options.engine.load((records) => {
       for (const record of records) {
@@ -212,7 +212,7 @@ export class StoreFollower {
       value: encodeHeader({ ...header, schema: STATE_SCHEMA_VERSION }),
       expect: header.revision,
     }
-    for (const [at, own] of inTransactions(steps).entries()) {
+    for (const [at, own] of packStepsIntoTransactions(steps).entries()) {
       const { ok } = await engine.commit({ writes: at === 0 ? [raised, ...own] : own })
       if (!ok) return
     }

@@ -9,7 +9,7 @@ import { type Engine, type KeyValueRecord, openMemory } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION } from './index-base.ts'
 import { encodeRecord } from './records.ts'
-import { RecordCheck } from './restore.ts'
+import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
 import { earlierNode } from './testing/earlier-fixture.ts'
 import { entry, stateOver, withState } from './testing/test-state.ts'
@@ -194,7 +194,7 @@ test('data without old-format records keeps its schema until raiseSchema(), so t
 test('restore() accepts records of an earlier release', () =>
   withState(async (state) => {
     const records = [defaults('Λόγος'), ...earlierNode('Νίκος', ['web'])].sort((a, b) => (a.key < b.key ? -1 : 1))
-    const check = new RecordCheck()
+    const check = new RestoredRecordValidator()
     for (const record of records) check.check(record)
     await state.restore(
       (async function* () {

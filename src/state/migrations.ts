@@ -20,7 +20,7 @@ const HEADER_RESERVE_BYTES = 1_024
 export const isOld = (key: string): boolean => MIGRATIONS.some((migration) => migration.isOld(key))
 
 /** Collects the records that migrations need during a load. */
-export class OldRecords {
+export class MigrationInputCollector {
   readonly #found = new Map<Migration, StoredRecord[]>()
   readonly #needed = new Set<Migration>()
 
@@ -50,7 +50,7 @@ export class OldRecords {
 }
 
 /** Packs steps into as few transactions as possible, leaving room in each for one more small record. */
-export function inTransactions(steps: MigrationPlan['steps']): Write[][] {
+export function packStepsIntoTransactions(steps: MigrationPlan['steps']): Write[][] {
   const transactions: Write[][] = []
   let bytes = 0
   for (const step of steps) {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { type ChangeBatch, type Engine, type KeyValueRecord, openMemory, openSqlite, storeError } from '#store'
 import { StoredSigningCa } from './ca-declarations.ts'
-import { RecordCheck } from './restore.ts'
+import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 import type { ReadTx } from './transactions.ts'
@@ -197,8 +197,8 @@ test('a restored datacenter can be dumped and restored again', () =>
     assert.deepEqual(plain(state).kv, [['a/b', '1']])
   }))
 
-test('RecordCheck rejects records that the tables could not load', async () => {
-  const check = new RecordCheck()
+test('RestoredRecordValidator rejects records that the tables could not load', async () => {
+  const check = new RestoredRecordValidator()
   const engine = await openMemory()
   const state = await stateOver(engine)
   await fill(state)

@@ -47,7 +47,7 @@ export async function dump(engine: Engine, onRecords: (records: readonly KeyValu
 }
 
 /** Checks that this Hanse version can load a dumped record. A record that fails the check must not be restored. */
-export class RecordCheck {
+export class RestoredRecordValidator {
   readonly #tables = new Tables(0)
 
   /**

@@ -97,7 +97,8 @@ export const storeError = errorTable({
   STORE_REFUSED: {
     status: 500,
     message: (facts: PathErrorFacts) => `Cannot use etcd "${facts.path}": it rejected the request: ${facts.reason}`,
-    hint: () => 'Grant this server read and write permissions on its key prefix in etcd, and use a certificate that etcd trusts',
+    hint: () =>
+      'Grant this server read and write permissions on its key prefix in etcd, and use a certificate that etcd trusts',
   },
   STORE_OTHER_ETCD: {
     status: 500,
@@ -128,7 +129,8 @@ export const storeError = errorTable({
     status: 500,
     message: (facts: { binary: string; deaths: number; last: string }) =>
       `Cannot run etcd "${facts.binary}": it exited ${facts.deaths} times without becoming ready: ${facts.last}`,
-    hint: () => "Check etcd's output. A common cause is that one of etcd's ports (store.etcd.client_port, store.etcd.peer_port) is already in use",
+    hint: () =>
+      "Check etcd's output. A common cause is that one of etcd's ports (store.etcd.client_port, store.etcd.peer_port) is already in use",
   },
   STORE_LEASE_LOST: {
     status: 500,

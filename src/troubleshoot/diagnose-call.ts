@@ -6,7 +6,7 @@ import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
 import { intentionHop } from './diagnose-intention.ts'
 import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './diagnose-service.ts'
-import { gatewayHops, healthHop, healthyOf } from './diagnose-target.ts'
+import { gatewayHops, healthHop, healthyInstancesOf } from './diagnose-target.ts'
 import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
 import { findUpstream } from './upstream.ts'
@@ -156,7 +156,7 @@ function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: Targ
 function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[] {
   const [first] = targets
   if (!first) return []
-  const end = targets.find((each) => healthyOf(each).length > 0) ?? first
+  const end = targets.find((each) => healthyInstancesOf(each).length > 0) ?? first
   if (end === first) return targetHops(facts, end)
   const text = `${describeTarget(first)} has no healthy instance: calls fail over to ${describeTarget(end)}`
   return [warning('endpoints', text, { Hint: healthHop(first).Text }), ...targetHops(facts, end)]
@@ -170,7 +170,7 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
   const health = healthHop(end)
   if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
   const concerns = (resource: string) => /^public_listener|^local_app/.test(resource)
-  const proxies = proxyHops(end.service, healthyOf(end), { nowMs: facts.nowMs, concerns })
+  const proxies = proxyHops(end.service, healthyInstancesOf(end), { nowMs: facts.nowMs, concerns })
   return [allowed, ...gateways, ...registered, ...proxies, health]
 }
 

@@ -18,7 +18,7 @@ function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean 
 }
 
 /** Returns the instances of a target that receive traffic. */
-export function healthyOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
+export function healthyInstancesOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
   return valueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
 }
 
@@ -37,7 +37,7 @@ export function healthHop(facts: TargetFacts): Hop {
       Command,
     })
   }
-  const healthy = healthyOf(facts)
+  const healthy = healthyInstancesOf(facts)
   if (healthy.length > 0) {
     const all = chosen.value.length
     const count =

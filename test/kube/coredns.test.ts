@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { corefileWith } from '#kubernetes'
+import { addServerBlock } from '#kubernetes'
 import { freePorts } from '#local'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
@@ -27,7 +27,7 @@ test('CoreDNS serves an expired answer only while the servers are down', async (
   const corefile = join(folder, 'Corefile')
   writeFileSync(
     corefile,
-    corefileWith(`.:${port} {\n    bind 127.0.0.1\n}\n`, { domain: 'consul', address: `127.0.0.1:${dns}` }),
+    addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, { domain: 'consul', address: `127.0.0.1:${dns}` }),
   )
   const coredns = spawn('coredns', ['-conf', corefile], { stdio: ['ignore', 'ignore', 'inherit'] })
   context.after(() => {

@@ -13,10 +13,10 @@ import { useLive } from '../server/live.ts'
 import { apiPath, apiRequest, withQuery } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 import {
-  aboutKind,
   CONFIG_ENTRIES_PATH,
   CONFIG_READ_PERMISSIONS,
   CREATABLE_KINDS,
+  entryKindDescription,
   exampleOf,
   indexInPrimary,
   nameOfEntry,
@@ -43,7 +43,7 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   return (
     <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'config')}>Config entries</a>}>
       <p class="soft">
-        <bdi class="badge">{kind}</bdi> {aboutKind(kind)}
+        <bdi class="badge">{kind}</bdi> {entryKindDescription(kind)}
       </p>
       <QueryResult live={live} needs={CONFIG_READ_PERMISSIONS}>
         {(entry) =>
@@ -140,7 +140,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
           </select>
         </label>
         <p class="soft" id="about">
-          {aboutKind(kind)}
+          {entryKindDescription(kind)}
         </p>
         <CodeField
           label={LABEL}

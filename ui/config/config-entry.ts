@@ -17,7 +17,7 @@ export function writePermission(kind: string, name: string): { readonly right: s
   return { right: `${write}:write`, on: write === 'mesh' ? '' : name }
 }
 
-export const aboutKind = (kind: string): string | undefined => facts.entryKinds[kind]?.about
+export const entryKindDescription = (kind: string): string | undefined => facts.entryKinds[kind]?.about
 
 /** The kinds that users can create. */
 export const CREATABLE_KINDS: readonly string[] = Object.keys(facts.entryKinds).filter(

@@ -7,7 +7,7 @@ import { currentRoute, samePageIn } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useOwnStatus } from './federation.ts'
 
-export function Badges({ datacenter }: { readonly datacenter: string }) {
+export function DatacenterBadges({ datacenter }: { readonly datacenter: string }) {
   return (
     <>
       {datacenter === facts.primaryDatacenter && <span class="badge">Primary</span>}
@@ -43,7 +43,7 @@ export function DatacenterMenu() {
               >
                 <HealthMark health={healthIn(name)} />
                 <bdi class="name">{name}</bdi>
-                <Badges datacenter={name} />
+                <DatacenterBadges datacenter={name} />
               </a>
             </li>
           ))}

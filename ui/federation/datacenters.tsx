@@ -4,9 +4,9 @@
 
 import { HealthMark } from '../parts/health.tsx'
 import { facts } from '../server/facts.ts'
-import { Badges } from './datacenter-menu.tsx'
+import { DatacenterBadges } from './datacenter-menu.tsx'
 import { type DatacenterView, healthOfDatacenter, statusOf } from './federation.ts'
-import { Gateways, ReplicationState, serversOf } from './status-parts.tsx'
+import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Lists the datacenters. A reachable datacenter is shown with the status that it reports about itself. */
 export function Datacenters({ views }: { readonly views: readonly DatacenterView[] }) {
@@ -49,11 +49,11 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
         <span class="named">
           <HealthMark health={healthOfDatacenter(status)} />
           <span>
-            <bdi>{name}</bdi> <Badges datacenter={name} />
+            <bdi>{name}</bdi> <DatacenterBadges datacenter={name} />
           </span>
         </span>
       </th>
-      <td data-label="Servers">{status === undefined ? 'unknown' : serversOf(status)}</td>
+      <td data-label="Servers">{status === undefined ? 'unknown' : serverCountsText(status)}</td>
       <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <Gateways status={status} />}</td>
       {hasOthers && (
         <td data-label={`Replication from ${facts.primaryDatacenter}`}>

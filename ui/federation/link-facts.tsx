@@ -9,7 +9,7 @@ import { Elapsed, msText, rateText } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
 import type { Direction, Link } from './directions.ts'
 import type { DatacenterView } from './federation.ts'
-import { Gateways, ReplicationState, serversOf } from './status-parts.tsx'
+import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
@@ -22,7 +22,7 @@ export function LinkFacts({ link, views }: { readonly link: Link; readonly views
     ['State', (direction) => <State direction={direction} />],
     ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : msText(tookMs))],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
-    ['Servers (gossip)', withStatus(serversOf)],
+    ['Servers (gossip)', withStatus(serverCountsText)],
     ['Remote mesh gateways', withStatus((status) => <Gateways status={status} />)],
     ['Replication', withStatus((status) => <ReplicationState status={status} isDetailed />)],
     ['Next certificates to expire', ({ from }) => <Certificates view={views.find((view) => view.from === from)} />],

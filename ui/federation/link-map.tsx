@@ -9,7 +9,7 @@ import { pluralize } from '../parts/parts.tsx'
 import { msText, rateText } from '../parts/units.tsx'
 import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
-import { type Halves, halvesBetween, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
+import { halvesBetween, type LinkHalfPaths, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
 
 /** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
@@ -82,7 +82,7 @@ function tooltipOf({ directions, rttMs: tookMs }: Link): string {
 /** Line width on a log scale: one more pixel per tenfold throughput above 1 kB/s. */
 const widthOf = (rate: number) => 1.5 + Math.min(5, Math.max(0, Math.log10(Math.max(rate, 1)) - 3))
 
-function Line({ link, halves }: { readonly link: Link; readonly halves: Halves }) {
+function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalfPaths }) {
   const [there, back] = link.directions
   const width = widthOf(rateOf(link) ?? 0)
   return (

@@ -53,14 +53,14 @@ export function positionsFor(count: number, { width, height, box }: MapSizes): r
 }
 
 /** A line between two datacenters, as one path for each half. */
-export interface Halves {
+export interface LinkHalfPaths {
   readonly middle: Point
   readonly from: string
   readonly to: string
 }
 
 /** Builds the line between two points. With many datacenters it is bent to pass between the others. */
-export function halvesBetween(from: Point, to: Point, { width, height }: MapSizes, count: number): Halves {
+export function halvesBetween(from: Point, to: Point, { width, height }: MapSizes, count: number): LinkHalfPaths {
   const bend = count < MIN_COUNT_FOR_BEND ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [
     x1 + (x2 - x1) * share,

@@ -6,7 +6,7 @@ import { HealthMark } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 
 /** The number of alive and failed servers in gossip. */
-export function serversOf({ Gossip: { Alive, Failed } }: DatacenterStatus): string {
+export function serverCountsText({ Gossip: { Alive, Failed } }: DatacenterStatus): string {
   return Failed === 0 ? `${Alive} alive` : `${Alive} alive, ${Failed} failed`
 }
 

@@ -5,12 +5,12 @@ import { useMemo } from 'preact/hooks'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { NodeSummary } from '../server/responses.ts'
 
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
+const HEALTH: ListFilter = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 
 export function NodesPage({ datacenter }: { readonly datacenter: string }) {
   const nodes = useLive<readonly NodeSummary[]>(apiPath(datacenter, '/v1/internal/summary/nodes'))

@@ -36,13 +36,17 @@ export function RoundTrips({ datacenter, node }: RoundTripsProps) {
         </Notice>
       }
     >
-      {(all) => <Times datacenter={datacenter} node={node} all={all} />}
+      {(all) => <RoundTripChart datacenter={datacenter} node={node} all={all} />}
     </QueryResult>
   )
 }
 
 /** Plots the times on an axis, shows the minimum, median and maximum, and lists all nodes. */
-export function Times({ datacenter, node, all }: RoundTripsProps & { readonly all: readonly NodeCoordinate[] }) {
+export function RoundTripChart({
+  datacenter,
+  node,
+  all,
+}: RoundTripsProps & { readonly all: readonly NodeCoordinate[] }) {
   const times = useMemo(() => {
     const own = all.find(({ Node }) => Node === node)
     return all

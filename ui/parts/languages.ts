@@ -11,7 +11,7 @@ import { isNode, LineCounter, parseAllDocuments, parseDocument } from 'yaml'
 export type Language = 'json' | 'yaml' | 'hcl'
 
 /** A token within a line; `kind` is empty for text that is not highlighted. */
-export interface Piece {
+export interface HighlightToken {
   readonly text: string
   readonly kind: 'name' | 'string' | 'value' | 'comment' | ''
 }
@@ -22,7 +22,7 @@ export interface Problem {
   readonly text: string
 }
 
-const KINDS: Readonly<Record<string, Piece['kind']>> = {
+const KINDS: Readonly<Record<string, HighlightToken['kind']>> = {
   property: 'name',
   key: 'name',
   keyword: 'name',
@@ -37,9 +37,9 @@ const KINDS: Readonly<Record<string, Piece['kind']>> = {
 }
 
 /** Splits a text into lines of tokens. */
-export function linesOf(text: string, language: Language): readonly (readonly Piece[])[] {
-  const lines: Piece[][] = [[]]
-  const add = (tokens: TokenStream, kind: Piece['kind']) => {
+export function linesOf(text: string, language: Language): readonly (readonly HighlightToken[])[] {
+  const lines: HighlightToken[][] = [[]]
+  const add = (tokens: TokenStream, kind: HighlightToken['kind']) => {
     for (const token of tokens) {
       if (token instanceof Token) {
         const own = KINDS[token.type] ?? kind

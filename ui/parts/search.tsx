@@ -7,7 +7,7 @@ import { currentRoute, setParameter } from './router.ts'
 import { Rows, type RowsProps } from './rows.tsx'
 
 /** A filter with a fixed set of options. */
-export interface Choice {
+export interface ListFilter {
   /** The name of its query parameter. */
   readonly name: string
   readonly label: string
@@ -16,7 +16,7 @@ export interface Choice {
 }
 
 /** A filter's current value from the URL. */
-export function selectedValue({ name, options }: Choice): string {
+export function selectedValue({ name, options }: ListFilter): string {
   const [first = ''] = Object.keys(options)
   const value = currentRoute.value.query.get(name) ?? first
   return Object.hasOwn(options, value) ? value : first
@@ -28,7 +28,7 @@ export function searchText(): string {
 }
 
 /** A search field with filters next to it. */
-export function Search({ label, choices }: { readonly label: string; readonly choices: readonly Choice[] }) {
+export function Search({ label, choices }: { readonly label: string; readonly choices: readonly ListFilter[] }) {
   return (
     <search class="search">
       <input

@@ -19,7 +19,7 @@ export class EditConflictError extends Error {
 }
 
 /** An update of one record. */
-export interface Overwrite<R, D> {
+export interface CasUpdate<R, D> {
   /** The record's API path in the datacenter that owns it. */
   readonly path: string
   /** Extracts the fields to compare, without the server-set indexes. */
@@ -47,7 +47,7 @@ export const isSame = (one: unknown, other: unknown): boolean => canonicalJson(o
  * @throws EditConflictError if the record differs from the version shown; RequestError
  */
 export async function overwrite<R extends { readonly ModifyIndex?: number }, D>(
-  how: Overwrite<R, D>,
+  how: CasUpdate<R, D>,
 ): Promise<unknown> {
   const { path, draftOf, shown, body } = how
   for (let tries = 1; ; tries++) {

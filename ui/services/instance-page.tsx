@@ -13,7 +13,7 @@ import { apiPath, withQuery } from '../server/request.ts'
 import type { Instance, ProxyRegistration } from '../server/responses.ts'
 import { hostPort } from './instances.tsx'
 import { RejectedConfiguration } from './rejected-configuration.tsx'
-import { Source } from './service-badges.tsx'
+import { ExternalSourceBadge } from './service-badges.tsx'
 import type { ServiceProps } from './service-page.tsx'
 
 const TABS = {
@@ -92,7 +92,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
             <bdi>{Node.Node}</bdi>
           </a>
         </span>
-        {Service.Meta?.['external-source'] && <Source source={Service.Meta['external-source']} hasWords />}
+        {Service.Meta?.['external-source'] && <ExternalSourceBadge source={Service.Meta['external-source']} hasWords />}
       </p>
       <RejectedConfiguration datacenter={datacenter} instance={instance} />
       <Tabs

@@ -8,13 +8,13 @@ import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health
 import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
-import { type Choice, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { type ListFilter, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { InstanceSummary } from '../server/responses.ts'
 import { targetHealthText, useTargetHealth } from './target-health.ts'
 
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
+const HEALTH: ListFilter = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 /** Lists up to this length have no search field. */
 const MAX_WITHOUT_SEARCH = 5
 

@@ -34,7 +34,13 @@ const WHEEL = Array.from({ length: 7 }, (_, index) => {
  * Shows an external source: an icon for Kubernetes, the name for others.
  * @param props.hasWords - show a label next to the icon
  */
-export function Source({ source, hasWords = false }: { readonly source: string; readonly hasWords?: boolean }) {
+export function ExternalSourceBadge({
+  source,
+  hasWords = false,
+}: {
+  readonly source: string
+  readonly hasWords?: boolean
+}) {
   if (source !== 'kubernetes') return <bdi class="badge">{sourceName(source)}</bdi>
   return (
     <span class="icon" title="Registered by Kubernetes">
@@ -64,7 +70,7 @@ export function ServiceBadges({ service }: { readonly service: ServiceSummary })
   return (
     <span class="icons">
       {service.ExternalSources.map((source) => (
-        <Source key={source} source={source} />
+        <ExternalSourceBadge key={source} source={source} />
       ))}
       {service.ConnectedWithProxy && <InMesh />}
     </span>

@@ -12,7 +12,7 @@ import type { ServiceSummary } from '../server/responses.ts'
 import { GatewayServices } from './gateway-services.tsx'
 import { Instances } from './instances.tsx'
 import { Routing } from './routing.tsx'
-import { GATEWAY_KIND_LABELS, InMesh, Source } from './service-badges.tsx'
+import { ExternalSourceBadge, GATEWAY_KIND_LABELS, InMesh } from './service-badges.tsx'
 import { ServiceIntentions } from './service-intentions.tsx'
 import { Topology } from './topology.tsx'
 
@@ -90,7 +90,7 @@ function Summary({ summary }: { readonly summary: ServiceSummary }) {
       {Object.hasOwn(GATEWAY_KIND_LABELS, Kind) && <span>{GATEWAY_KIND_LABELS[Kind]}</span>}
       {Kind === 'connect-proxy' && <span>Sidecar proxy</span>}
       {ExternalSources.map((source) => (
-        <Source key={source} source={source} hasWords />
+        <ExternalSourceBadge key={source} source={source} hasWords />
       ))}
       {ConnectedWithProxy && <InMesh hasWords />}
     </p>

@@ -6,20 +6,20 @@ import { useDatacenters } from '../federation/federation.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-badges.tsx'
 
-const WHERE: Choice = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
-const KIND: Choice = {
+const WHERE: ListFilter = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }
+const HEALTH: ListFilter = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
+const KIND: ListFilter = {
   name: 'kind',
   label: 'Kind',
   options: { any: 'any', service: 'Service', ...GATEWAY_KIND_LABELS },
 }
-const SORT: Choice = {
+const SORT: ListFilter = {
   name: 'sort',
   label: 'Sort',
   options: { health: 'worst first', name: 'by name', instances: 'most instances' },
@@ -93,7 +93,7 @@ function joined(names: readonly string[], lives: readonly Live<readonly ServiceS
 }
 
 /** The filter for external sources; undefined if no service has one. */
-function sourceChoice(services: readonly Listed[]): Choice | undefined {
+function sourceChoice(services: readonly Listed[]): ListFilter | undefined {
   const sources = [...new Set(services.flatMap(({ ExternalSources }) => ExternalSources))].sort()
   if (sources.length === 0) return undefined
   const named = Object.fromEntries(sources.map((source) => [source, sourceName(source)]))
@@ -103,7 +103,7 @@ function sourceChoice(services: readonly Listed[]): Choice | undefined {
 interface ListProps {
   readonly services: readonly Listed[]
   readonly showsDatacenter: boolean
-  readonly source: Choice | undefined
+  readonly source: ListFilter | undefined
 }
 
 function List({ services, showsDatacenter, source: sources }: ListProps) {

@@ -10,9 +10,9 @@ import {
   ipNumber,
   ipText,
   isForwardable,
-  isSpecial,
+  isSpecialPurposeAddress,
   isWithin,
-  lastOf,
+  lastAddressOf,
   networkOf,
   parseNetwork,
   RFC_NETWORKS,
@@ -47,14 +47,18 @@ export function callFunction(name: string, machine: Machine, args: readonly Temp
 const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
   GetAllInterfaces: source((entries) => entries),
   GetDefaultInterfaces: source((entries) => entries.filter(({ isDefault }) => isDefault)),
-  GetPrivateInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => isSpecial(address))),
-  GetPublicInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => !isSpecial(address))),
-  GetPrivateIP: source((entries) => firstMatchingAddress(defaultRouteAddresses(entries), isSpecial)),
-  GetPublicIP: source((entries) =>
-    firstMatchingAddress(defaultRouteAddresses(entries), (address) => !isSpecial(address)),
+  GetPrivateInterfaces: source((entries) =>
+    defaultRouteAddresses(entries).filter(({ address }) => isSpecialPurposeAddress(address)),
   ),
-  GetPrivateIPs: source((entries) => all(entries, isSpecial)),
-  GetPublicIPs: source((entries) => all(entries, (address) => !isSpecial(address))),
+  GetPublicInterfaces: source((entries) =>
+    defaultRouteAddresses(entries).filter(({ address }) => !isSpecialPurposeAddress(address)),
+  ),
+  GetPrivateIP: source((entries) => firstMatchingAddress(defaultRouteAddresses(entries), isSpecialPurposeAddress)),
+  GetPublicIP: source((entries) =>
+    firstMatchingAddress(defaultRouteAddresses(entries), (address) => !isSpecialPurposeAddress(address)),
+  ),
+  GetPrivateIPs: source((entries) => all(entries, isSpecialPurposeAddress)),
+  GetPublicIPs: source((entries) => all(entries, (address) => !isSpecialPurposeAddress(address))),
   GetInterfaceIP: (machine, args) => onInterface(machine, args)[0]?.address ?? '',
   GetInterfaceIPs: (machine, args) => joined(onInterface(machine, args)),
   sort: filter(1, sorted),
@@ -149,7 +153,8 @@ const ORDERS: Readonly<Record<string, (left: NetworkAddress, right: NetworkAddre
   default: (left, right) => Number(right.isDefault) - Number(left.isDefault),
   name: (left, right) => compare(left.name, right.name),
   port: () => 0,
-  private: (left, right) => Number(isSpecial(right.address)) - Number(isSpecial(left.address)),
+  private: (left, right) =>
+    Number(isSpecialPurposeAddress(right.address)) - Number(isSpecialPurposeAddress(left.address)),
   size: (left, right) => compare(left.network.prefixBits, right.network.prefixBits),
   type: (left, right) => compare(left.network.bits, right.network.bits),
 }
@@ -269,7 +274,7 @@ function hasFlag(entry: NetworkAddress, flag: string): boolean {
 
 const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = {
   address: ({ address }) => address,
-  broadcast: ({ network }) => (network.bits === 32 ? textOf(lastOf(network), network) : ''),
+  broadcast: ({ network }) => (network.bits === 32 ? textOf(lastAddressOf(network), network) : ''),
   first_usable: ({ network }) => textOf(network.first + (hasReservedEnds(network) ? 1n : 0n), network),
   flags: (entry) =>
     Object.entries(FLAGS)
@@ -277,7 +282,7 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
       .map(([name]) => name)
       .join('|'),
   host: ({ address }) => address,
-  last_usable: ({ network }) => textOf(lastOf(network) - (hasReservedEnds(network) ? 1n : 0n), network),
+  last_usable: ({ network }) => textOf(lastAddressOf(network) - (hasReservedEnds(network) ? 1n : 0n), network),
   mask_bits: ({ network }) => String(network.prefixBits),
   name: ({ name }) => name,
   netmask: ({ network }) => textOf(((1n << BigInt(network.prefixBits)) - 1n) << hostBits(network), network),
@@ -326,7 +331,8 @@ function applyMath(entry: NetworkAddress, selector: string, operation: string): 
   if (selector !== 'address' && selector !== 'network') {
     throw new TemplateProblem(`unknown math selector "${selector}" (supported: address, network, mask)`)
   }
-  const from = selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastOf(network) + 1n : network.first
+  const from =
+    selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastAddressOf(network) + 1n : network.first
   const address = ipText(from + offset, network.bits)
   if (address === undefined || (selector === 'network' && !isWithin(address, network))) {
     throw new TemplateProblem(`offset "${operation}" from ${entry.address} is out of range`)

@@ -4,7 +4,7 @@
 import { isIP } from 'node:net'
 import { expandAddresses } from './address-template.ts'
 import type { Machine } from './files.ts'
-import { isSpecial, isWithin, parseNetwork } from './ip-networks.ts'
+import { isSpecialPurposeAddress, isWithin, parseNetwork } from './ip-networks.ts'
 
 /** The resolved addresses, or an error description. */
 export type ResolvedAddresses = { readonly addresses: readonly string[] } | { readonly problem: string }
@@ -57,7 +57,7 @@ export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: 
   const ipv4 = reachable.find(({ family, address }) => family === 'IPv4' && isPrivate(address))?.address
   if (bindAddress === '0.0.0.0') return ipv4 ?? '127.0.0.1'
   const ipv6 = reachable.filter(({ family }) => family === 'IPv6')
-  return (ipv6.find(({ address }) => !isSpecial(address)) ?? ipv6[0])?.address ?? ipv4 ?? '::1'
+  return (ipv6.find(({ address }) => !isSpecialPurposeAddress(address)) ?? ipv6[0])?.address ?? ipv4 ?? '::1'
 }
 
 function within(...networks: readonly string[]): (address: string) => boolean {

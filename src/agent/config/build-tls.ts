@@ -9,11 +9,11 @@ import type { RuntimeConfig, TlsConfig, TlsInterfaceConfig } from './runtime.ts'
 const OLD_MIN_VERSIONS: Readonly<Record<string, string>> = { tls12: 'TLSv1_2', tls13: 'TLSv1_3' }
 
 /** Values of `tls_min_version` for unsupported TLS versions. They are treated as TLS 1.2. */
-export const RETIRED_VERSIONS: readonly string[] = ['TLSv1_0', 'TLSv1_1', 'tls10', 'tls11']
+export const UNSUPPORTED_TLS_VERSIONS: readonly string[] = ['TLSv1_0', 'TLSv1_1', 'tls10', 'tls11']
 /** Accepted values of `tls_min_version`, in the current and legacy spellings. */
-export const MIN_VERSIONS: readonly string[] = [
+export const TLS_MIN_VERSION_VALUES: readonly string[] = [
   ...['TLSv1_2', 'TLSv1_3', 'TLS_AUTO', 'tls12', 'tls13', ''],
-  ...RETIRED_VERSIONS,
+  ...UNSUPPORTED_TLS_VERSIONS,
 ]
 
 export function buildTls(reader: TreeReader): TlsConfig {

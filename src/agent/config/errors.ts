@@ -43,7 +43,8 @@ export const configError = errorTable({
     status: 400,
     message: (facts: { place: string }) =>
       `Cannot start: "server" at ${facts.place} is false, but Hanse runs only as a server; Consul client agents can join a Hanse datacenter`,
-    hint: () => 'Set server = true (or -server). If this host only runs services, register them with a server on another host instead',
+    hint: () =>
+      'Set server = true (or -server). If this host only runs services, register them with a server on another host instead',
   },
   CONFIG_SEVERAL: {
     status: 400,

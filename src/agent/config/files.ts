@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { extname, join } from 'node:path'
 import { codeOf, messageOf } from '#base'
-import { parseHcl, parseJson, textOf } from '#codec'
+import { decodeFileText, parseHcl, parseJson } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
 import { recordDuplicateKey, recordKeyPosition, type TextObject, type TextValue } from './text.ts'
@@ -119,12 +119,12 @@ function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedSource
 }
 
 /** Reads a single value from a file, without surrounding whitespace. @throws HanseError CONFIG_FILE_UNREADABLE */
-export function readValue(file: string): string {
+export function readValueFile(file: string): string {
   return readText(file).trim()
 }
 
 const readText = (file: string): string =>
-  textOf(
+  decodeFileText(
     onDisk(file, () => readFileSync(file)),
     file,
   )

@@ -41,7 +41,7 @@ export function networkOf(value: bigint, bits: 32 | 128, prefixBits: number): Ip
   return { bits, prefixBits, first: (value >> hostBits) << hostBits }
 }
 
-export function lastOf({ first, bits, prefixBits }: IpNetwork): bigint {
+export function lastAddressOf({ first, bits, prefixBits }: IpNetwork): bigint {
   return first + (1n << BigInt(bits - prefixBits)) - 1n
 }
 
@@ -49,7 +49,7 @@ export function lastOf({ first, bits, prefixBits }: IpNetwork): bigint {
 export function isWithin(address: string, network: IpNetwork): boolean {
   const ip = ipNumber(address)
   if (!ip || ip.bits !== network.bits) return false
-  return ip.value >= network.first && ip.value <= lastOf(network)
+  return ip.value >= network.first && ip.value <= lastAddressOf(network)
 }
 
 function networks(list: string): readonly IpNetwork[] {
@@ -87,6 +87,6 @@ export function isForwardable(address: string): boolean {
 }
 
 /** Whether an address is in a private or special-purpose range of RFC 6890. */
-export function isSpecial(address: string): boolean {
+export function isSpecialPurposeAddress(address: string): boolean {
   return RFC_NETWORKS[6890]?.some((network) => isWithin(address, network)) ?? false
 }

@@ -43,9 +43,13 @@ export const CHECK_KEYS: KeyTable = {
   timeout: used('duration', 'Timeout of each run', { unset: '"10s", or "30s" for script checks' }),
   tls_server_name: used('string', 'TLS server name (SNI), which the certificate must match'),
   tls_skip_verify: used('bool', 'Skip TLS certificate verification', { default: false }),
-  output_max_size: used('int', 'Maximum size of the stored output, in bytes; capped by the agent’s `check_output_max_size`', {
-    unset: 'check_output_max_size',
-  }),
+  output_max_size: used(
+    'int',
+    'Maximum size of the stored output, in bytes; capped by the agent’s `check_output_max_size`',
+    {
+      unset: 'check_output_max_size',
+    },
+  ),
   success_before_passing: used('int', 'Consecutive successes required to become passing', { default: 0 }),
   failures_before_warning: used('int', 'Consecutive failures required to become warning', { default: 0 }),
   failures_before_critical: used('int', 'Consecutive failures required to become critical', { default: 0 }),

@@ -9,7 +9,7 @@
  */
 import { always, type KeyTable, known, knownSection } from './spec.ts'
 
-export const KNOWN_KEYS: KeyTable = {
+export const IGNORED_CONSUL_KEYS: KeyTable = {
   ...known(
     'advertise_addr_ipv4:s advertise_addr_ipv6:s advertise_addr_wan_ipv4:s advertise_addr_wan_ipv6:s ' +
       'advertise_reconnect_timeout:d auto_reload_config_coalesce_interval:d ' +

@@ -4,7 +4,7 @@
  * Source: the public configuration reference.
  */
 import { DEFAULT_DNS_SETTINGS as DNS_DEFAULTS } from '#api'
-import { type GossipTiming, TIMING } from '#gossip'
+import { GOSSIP_TIMING_PROFILES, type GossipTiming } from '#gossip'
 import { type KeyTable, known, knownSection, section, used } from './spec.ts'
 
 const PORTS: KeyTable = {
@@ -177,13 +177,13 @@ export const GOSSIP_KEYS: KeyTable = {
     'CIDRs (such as `10.0.0.0/8`) from which LAN gossip is accepted; empty allows all',
   ),
   serf_wan_allowed_cidrs: used('strings', 'CIDRs from which WAN gossip is accepted; empty allows all'),
-  gossip_lan: section('LAN gossip tuning', gossipKeys(TIMING.lan)),
-  gossip_wan: section('WAN gossip tuning', gossipKeys(TIMING.wan)),
+  gossip_lan: section('LAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.lan)),
+  gossip_wan: section('WAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.wan)),
   reconnect_timeout: used('duration', 'How long a failed member stays in the LAN pool before it is removed', {
-    default: TIMING.lan.reconnectTimeoutMs,
+    default: GOSSIP_TIMING_PROFILES.lan.reconnectTimeoutMs,
   }),
   reconnect_timeout_wan: used('duration', 'How long a failed member stays in the WAN pool before it is removed', {
-    default: TIMING.wan.reconnectTimeoutMs,
+    default: GOSSIP_TIMING_PROFILES.wan.reconnectTimeoutMs,
   }),
 }
 

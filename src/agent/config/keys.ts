@@ -10,7 +10,7 @@ import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
 import { SERVER_PORT_LIMITS } from '#net'
 import { ACL_KEYS } from './keys-acl.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
-import { KNOWN_KEYS } from './keys-known.ts'
+import { IGNORED_CONSUL_KEYS } from './keys-known.ts'
 import { ADDRESS_KEYS, DNS_KEYS, GOSSIP_KEYS, HTTP_KEYS, TLS_KEYS } from './keys-network.ts'
 import { STORE_KEYS } from './keys-store.ts'
 import { WATCH_KEYS } from './keys-watches.ts'
@@ -266,5 +266,5 @@ export const CONFIG_KEYS: KeyTable = {
   services: section('Services', SERVICE_KEYS, 'objects', { reload: true }),
   check: section('A check', CHECK_KEYS, 'objects', { reload: true }),
   checks: section('Checks', CHECK_KEYS, 'objects', { reload: true }),
-  ...KNOWN_KEYS,
+  ...IGNORED_CONSUL_KEYS,
 }

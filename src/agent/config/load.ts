@@ -10,7 +10,7 @@
 import { buildConfig } from './build.ts'
 import { type DecodeContext, decodeTree } from './decode.ts'
 import { ConfigProblems, configError } from './errors.ts'
-import { type Machine, readSources, readValue, thisMachine } from './files.ts'
+import { type Machine, readSources, readValueFile, thisMachine } from './files.ts'
 import { type ConfigSource, nested, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeInto } from './merge.ts'
@@ -81,7 +81,7 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
     mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: name, problems, warnings }))
   }
   for (const { key, path } of flags.valueFiles) {
-    const text = readValue(path)
+    const text = readValueFile(path)
     const context = { file: path, problems, warnings }
     if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
     mergeInto(tree, decodeTree(nested(key, text), CONFIG_KEYS, context))

@@ -10,7 +10,7 @@ import { isNetwork, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
 import { cloudProviderOf } from './build-network.ts'
 import { validateStore } from './build-store.ts'
-import { MIN_VERSIONS, RETIRED_VERSIONS, validateTls } from './build-tls.ts'
+import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTls } from './build-tls.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
@@ -303,11 +303,11 @@ const ALLOWED_VALUES: Readonly<Record<string, readonly string[]>> = {
   acl_down_policy: ['allow', 'deny', 'extend-cache', 'async-cache'],
   default_intention_policy: ['allow', 'deny'],
   'dns_config.recursor_strategy': ['sequential', 'random'],
-  tls_min_version: MIN_VERSIONS,
-  'tls.defaults.tls_min_version': MIN_VERSIONS,
-  'tls.internal_rpc.tls_min_version': MIN_VERSIONS,
-  'tls.https.tls_min_version': MIN_VERSIONS,
-  'tls.grpc.tls_min_version': MIN_VERSIONS,
+  tls_min_version: TLS_MIN_VERSION_VALUES,
+  'tls.defaults.tls_min_version': TLS_MIN_VERSION_VALUES,
+  'tls.internal_rpc.tls_min_version': TLS_MIN_VERSION_VALUES,
+  'tls.https.tls_min_version': TLS_MIN_VERSION_VALUES,
+  'tls.grpc.tls_min_version': TLS_MIN_VERSION_VALUES,
 }
 
 const MINIMUMS: Readonly<Record<string, number>> = {
@@ -354,7 +354,7 @@ function validateValues(rules: ValidationContext): void {
     if (value !== undefined && !choices.includes(value)) {
       invalid(rules, key, `"${value}" is not one of ${choices.filter((choice) => choice !== '').join(', ')}`)
     }
-    if (choices === MIN_VERSIONS && value !== undefined && RETIRED_VERSIONS.includes(value)) {
+    if (choices === TLS_MIN_VERSION_VALUES && value !== undefined && UNSUPPORTED_TLS_VERSIONS.includes(value)) {
       warnings.push(
         `"${key}" = "${value}" at ${reader.place(key)} is treated as TLS 1.2: older versions are not supported`,
       )

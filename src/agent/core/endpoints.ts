@@ -4,7 +4,7 @@
 
 import type { CADriver } from '#ca'
 import { Endpoints, type Freshness, kvs } from '#endpoints'
-import { datacentersWithoutServers, type Federation, serversWithoutCallerDatacenters } from '#federation'
+import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -58,7 +58,7 @@ export function makeEndpoints(
       callerDatacenters(datacenters) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {
-          unaware: serversWithoutCallerDatacenters(members),
+          unaware: serversWithoutScopedIntentions(members),
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },

@@ -7,7 +7,7 @@ import type { Federation } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
 import type { StoreMembers } from '#store'
-import { raiseCommonSchema } from '../members/common-schema.ts'
+import { startSchemaUpgrade } from '../members/common-schema.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { removeDeadServers } from '../members/dead-servers.ts'
 import { startAcls } from './acls.ts'
@@ -45,5 +45,5 @@ export async function registerLeaderTasks(
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   await leadership.addTask('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
-  await leadership.addTask('store schema', () => raiseCommonSchema(shared, config.bootstrapExpect))
+  await leadership.addTask('store schema', () => startSchemaUpgrade(shared, config.bootstrapExpect))
 }

@@ -32,7 +32,7 @@ export interface CommonSchemaDependencies {
 }
 
 /** Checks periodically until the schema is upgraded. @returns a function that stops the task */
-export function raiseCommonSchema({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
+export function startSchemaUpgrade({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
   const look = async () => {
     if (!state.hasEarlierSchema || !allSupportSchema(lan.members(), expected)) return
     try {

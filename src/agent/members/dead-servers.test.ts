@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AutopilotConfig } from '#codec'
 import type { DatacenterServer } from '#endpoints'
-import { deadServers, MISSING_MS, MissingServers } from './dead-servers.ts'
+import { deadServers, MISSING_SERVER_TIMEOUT_MS, MissingServers } from './dead-servers.ts'
 
 /** Consul's defaults. */
 const DEFAULTS = AutopilotConfig.of({ CleanupDeadServers: true, ServerStabilizationTime: 10_000_000_000 })
@@ -75,13 +75,17 @@ for (const [what, expected, config, all, gone] of cases) {
   })
 }
 
-test('an etcd member is missing once no server has had its name for MISSING_MS without interruption', () => {
+test('an etcd member is missing once no server has had its name for MISSING_SERVER_TIMEOUT_MS without interruption', () => {
   const missing = new MissingServers()
   const both = servers('alive:99', 'failed:99')
   const look = (nowMs: number, there = both.slice(0, 1)) => missing.look(['s0', 's1'], there, nowMs)
   assert.deepEqual(look(0), [])
-  assert.deepEqual(look(MISSING_MS - 1), [])
-  assert.deepEqual(look(MISSING_MS), ['s1'])
-  assert.deepEqual(look(MISSING_MS + 1, both), [], 'gossip knows the server, so it is failed rather than missing')
-  assert.deepEqual(look(MISSING_MS + 2), [])
+  assert.deepEqual(look(MISSING_SERVER_TIMEOUT_MS - 1), [])
+  assert.deepEqual(look(MISSING_SERVER_TIMEOUT_MS), ['s1'])
+  assert.deepEqual(
+    look(MISSING_SERVER_TIMEOUT_MS + 1, both),
+    [],
+    'gossip knows the server, so it is failed rather than missing',
+  )
+  assert.deepEqual(look(MISSING_SERVER_TIMEOUT_MS + 2), [])
 })

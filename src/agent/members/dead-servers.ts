@@ -21,7 +21,7 @@ import type { StoreMembers } from '#store'
 /** Interval between cleanup runs. Each run queries every server and the store. */
 const INTERVAL_MS = 10_000
 /** How long an etcd member's server must be missing from the LAN pool before the member is removed. */
-export const MISSING_MS = 60_000
+export const MISSING_SERVER_TIMEOUT_MS = 60_000
 const NS_PER_MS = 1e6
 
 /** Returns the servers to remove now. @param expected - the datacenter's expected number of servers */
@@ -56,13 +56,13 @@ function hasEnoughLiveServers(
 export class MissingServers {
   readonly #sinceMs = new Map<string, number>()
 
-  /** @returns the members that have been missing for at least `MISSING_MS` */
+  /** @returns the members that have been missing for at least `MISSING_SERVER_TIMEOUT_MS` */
   look(voters: readonly string[], servers: readonly DatacenterServer[], nowMs: number): readonly string[] {
     const there = new Set(servers.map(({ name }) => name))
     const missing = voters.filter((name) => !there.has(name))
     for (const name of this.#sinceMs.keys()) if (!missing.includes(name)) this.#sinceMs.delete(name)
     for (const name of missing) if (!this.#sinceMs.has(name)) this.#sinceMs.set(name, nowMs)
-    return missing.filter((name) => nowMs - (this.#sinceMs.get(name) ?? nowMs) >= MISSING_MS)
+    return missing.filter((name) => nowMs - (this.#sinceMs.get(name) ?? nowMs) >= MISSING_SERVER_TIMEOUT_MS)
   }
 }
 

@@ -199,7 +199,7 @@ function checkId(kind: keyof typeof RESERVED_IDS, id: string): void {
 }
 
 /** Rejects a service that would exceed the limit on checks. @throws TOO_MANY_CHECKS */
-export function limitChecks(service: string, checks: number): void {
+export function enforceMaxChecks(service: string, checks: number): void {
   if (service === '' || checks <= MAX_CHECKS_PER_SERVICE) return
   throw servicesError('TOO_MANY_CHECKS', { service, checks, limit: MAX_CHECKS_PER_SERVICE })
 }
@@ -209,7 +209,7 @@ export function serviceChecks(definition: AgentServiceDefinition): readonly Chec
   const serviceId = definition.ID || definition.Name
   const types = checksOf(definition)
   checkId('service', serviceId)
-  limitChecks(serviceId, types.length)
+  enforceMaxChecks(serviceId, types.length)
   for (const type of types) checkId('check', type.CheckID)
   return types.map((type, index) => ({
     id: type.CheckID || (types.length === 1 ? `service:${serviceId}` : `service:${serviceId}:${index + 1}`),

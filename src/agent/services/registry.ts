@@ -13,7 +13,7 @@ import { type AliasTarget, catalogRecordsOf, type NodeRecords, type Registration
 import type { State } from '#state'
 import type { ScriptChecks } from '../config/runtime.ts'
 import { type CheckEntry, LocalChecks, type LocalChecksOptions, type RegistrationOrigin } from './checks.ts'
-import { type CheckSpec, limitChecks, withoutSidecar } from './definitions.ts'
+import { type CheckSpec, enforceMaxChecks, withoutSidecar } from './definitions.ts'
 import { servicesError } from './errors.ts'
 import { ExposedChecks } from './exposed-checks.ts'
 import { LocalFiles } from './files.ts'
@@ -158,7 +158,7 @@ export class LocalRegistry {
     const id = plan.entry.service.ID
     const left = this.#checksLeft(plans)
     const staying = options.replaceExistingChecks ? [] : left.filter(({ record }) => record.ServiceID === id)
-    limitChecks(id, plan.checks.length + staying.length)
+    enforceMaxChecks(id, plan.checks.length + staying.length)
     const before = this.services.get(id)
     const kept = before?.origin === 'http' && before.parent === undefined && this.#files.has('services', id)
     if (!kept || !isDeepStrictEqual(before.definition, plan.entry.definition)) {
@@ -192,7 +192,7 @@ export class LocalRegistry {
     this.#requireService(spec.serviceId)
     authorize?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
-    limitChecks(spec.serviceId, siblings.length + 1)
+    enforceMaxChecks(spec.serviceId, siblings.length + 1)
     this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
     this.checks.put(spec, 'http')
     return spec.serviceId

@@ -5,6 +5,7 @@
  */
 import {
   CLASS_IN,
+  COMPRESSION_POINTER_BITS,
   type DnsRecord,
   FLAG_RD,
   FLAG_TC,
@@ -12,14 +13,13 @@ import {
   MAX_LABEL_BYTES,
   MAX_NAME_BYTES,
   malformed,
-  POINTER,
   RCODE,
   TYPE,
   type WireName,
   wireNameOf,
 } from './message.ts'
 
-export interface FoundAddresses {
+export interface AddressResponse {
   readonly records: readonly DnsRecord[]
   /** Whether the response was truncated. */
   readonly truncated: boolean
@@ -37,7 +37,7 @@ export function writeAddressQuestion(name: WireName, type: number): Buffer {
 }
 
 /** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
-export function readAddresses(message: Buffer): FoundAddresses {
+export function readAddresses(message: Buffer): AddressResponse {
   if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
   const flags = message.readUInt16BE(2)
   const truncated = (flags & FLAG_TC) !== 0
@@ -74,8 +74,8 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
     const length = message[at]
     if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return { labels, end: end ?? at + 1 }
-    if ((length & POINTER) === POINTER) {
-      const to = ((length & ~POINTER) << 8) | (message[at + 1] ?? 0)
+    if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) {
+      const to = ((length & ~COMPRESSION_POINTER_BITS) << 8) | (message[at + 1] ?? 0)
       // Pointers must point backwards, so that they cannot form a loop.
       if (to >= at) throw malformed('a name points forward')
       end ??= at + 2

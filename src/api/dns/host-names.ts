@@ -5,7 +5,7 @@
  * Names in our own domains are resolved locally, and other names through the recursors.
  */
 import { type Random, shuffled } from '#base'
-import { type FoundAddresses, readAddresses, writeAddressQuestion } from './address-query.ts'
+import { type AddressResponse, readAddresses, writeAddressQuestion } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
 import { type Resolution, type Unit, unitOf } from './resolution.ts'
@@ -25,17 +25,17 @@ export interface DnsQueryContext {
   readonly aliasesLeft: number
 }
 
-export interface HostNamesOptions {
+export interface CnameResolverOptions {
   readonly random: Random
   readonly recursor: Pick<Recursor, 'query'>
   /** Resolves a name in one of our own domains. */
   readonly resolve: (question: Question, queryContext: DnsQueryContext) => Resolution | Promise<Resolution> | 'foreign'
 }
 
-export class HostNames {
-  readonly #options: HostNamesOptions
+export class CnameResolver {
+  readonly #options: CnameResolverOptions
 
-  constructor(options: HostNamesOptions) {
+  constructor(options: CnameResolverOptions) {
     this.#options = options
   }
 
@@ -60,7 +60,7 @@ export class HostNames {
       const units = [alias, ...behind.map((each) => unitOf(withMaxTtl(each, ttlSeconds))), ...others]
       return { ...found, units, choice: 'no', sources: undefined }
     }
-    const type = typeBehind(question.type)
+    const type = cnameTargetType(question.type)
     const behind = type === undefined ? undefined : look(alias.answer.data.name, type)
     if (behind !== undefined) return behind.then(named)
     return aliases.length === 1 ? found : named([])
@@ -113,7 +113,7 @@ export class HostNames {
 }
 
 /** Parses a response. Returns undefined if it is malformed, and the host is then returned without addresses. */
-function addressesOf(answer: Buffer): FoundAddresses | undefined {
+function addressesOf(answer: Buffer): AddressResponse | undefined {
   try {
     return readAddresses(answer)
   } catch {
@@ -147,7 +147,7 @@ function withTargets(
  * Returns the record type (A or AAAA) to look up for a CNAME's target, given the query type. Returns undefined if the
  * query type needs no addresses.
  */
-function typeBehind(type: number): number | undefined {
+function cnameTargetType(type: number): number | undefined {
   if (type === TYPE.AAAA) return TYPE.AAAA
   return type === TYPE.A || type === TYPE.ANY || type === TYPE.TXT ? TYPE.A : undefined
 }

@@ -30,7 +30,7 @@ export const MAX_MESSAGE_BYTES = 65_535
 export const MAX_QUERY_BYTES = 4096
 export const MAX_NAME_BYTES = 255
 export const MAX_LABEL_BYTES = 63
-export const POINTER = 0xc0
+export const COMPRESSION_POINTER_BITS = 0xc0
 const CLIENT_SUBNET_OPTION = 8
 export const FLAG_QR = 0x8000
 export const FLAG_AA = 0x0400
@@ -128,7 +128,7 @@ function skipName(message: Buffer, start: number): number {
     const length = message[at]
     if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return at + 1
-    if ((length & POINTER) === POINTER) return at + 2
+    if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) return at + 2
     if (length > MAX_LABEL_BYTES) throw malformed('a label above 63 bytes')
     at += 1 + length
   }

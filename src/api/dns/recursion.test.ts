@@ -11,7 +11,7 @@ import { type Clock, ManualClock, Metrics, seededRandom, silentLogger, systemClo
 import { ACLToken, NodeService, PreparedQuery, PreparedQueryRequest, RegisterRequest, ServiceQuery } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { MAX_PENDING, Responder } from './responder.ts'
+import { MAX_PENDING_DNS_QUERIES, Responder } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 
 interface Decoded {
@@ -149,7 +149,7 @@ test('a client that floods a hanging datacenter leaves slots for other clients',
   const server = responder({}, new ManualClock())
   federation.fail('dc2', 'hang')
   const question = other.encode({ id: 3, questions: [{ type: 'A', name: 'web.service.dc2.consul' }] })
-  const greedy = Array.from({ length: MAX_PENDING }, () => server.respond(question, 'udp', '10.0.0.1'))
+  const greedy = Array.from({ length: MAX_PENDING_DNS_QUERIES }, () => server.respond(question, 'udp', '10.0.0.1'))
   const modest = server.respond(question, 'udp', '10.0.0.2')
   const [lost] = greedy
   assert.ok(lost instanceof Promise && modest instanceof Promise)

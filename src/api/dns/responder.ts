@@ -5,7 +5,7 @@ import { type Clock, FairSlots, type Logger, type Metrics, networkOf, type Rando
 import { DnsCache, MAX_DNS_KEY_BYTES, RepeatFilter, type ShareableDnsEntry } from '#cache'
 import type { Endpoints } from '#endpoints'
 import { encodeToFit, type Transport } from './fit.ts'
-import { type DnsQueryContext, HostNames, MAX_ALIASES } from './host-names.ts'
+import { CnameResolver, type DnsQueryContext, MAX_ALIASES } from './host-names.ts'
 import { lookupOf } from './lookup.ts'
 import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
 import { writeFormatError } from './message-writer.ts'
@@ -18,7 +18,7 @@ import type { DnsSettings } from './settings.ts'
  * Maximum pending queries for our own names. Above the limit, the oldest query of the client with the most pending
  * queries fails with SERVFAIL.
  */
-export const MAX_PENDING = 1024
+export const MAX_PENDING_DNS_QUERIES = 1024
 const QR_BIT = 0x80
 const ARCOUNT_OFFSET = 10
 /** Sentinel result of an asynchronous reverse lookup that must be forwarded to the recursors. */
@@ -56,8 +56,8 @@ export class Responder {
   readonly #repeats = new RepeatFilter()
   readonly #recursor: Recursor
   #resolver: Resolver
-  readonly #hosts: HostNames
-  readonly #pending = new FairSlots<AbortController>(MAX_PENDING)
+  readonly #hosts: CnameResolver
+  readonly #pending = new FairSlots<AbortController>(MAX_PENDING_DNS_QUERIES)
   #times: SampleSeries | undefined
 
   constructor(options: ResponderOptions, settings: DnsSettings) {
@@ -66,7 +66,7 @@ export class Responder {
     this.#recursor = new Recursor(options)
     this.#resolver = new Resolver(options, settings)
     const resolve = (question: Question, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)
-    this.#hosts = new HostNames({ random: options.random, recursor: this.#recursor, resolve })
+    this.#hosts = new CnameResolver({ random: options.random, recursor: this.#recursor, resolve })
   }
 
   configure(settings: DnsSettings): void {

@@ -14,7 +14,7 @@ import { ADMISSION_THRESHOLD } from '#cache'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { apiError } from '../errors.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
-import type { ReadCaller } from './read-plan.ts'
+import type { ReadRequestClient } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
 import { type ApiResponse, jsonResponse, textResponse } from './response.ts'
 import { call, type Route } from './route.ts'
@@ -174,11 +174,11 @@ test('pipelined data waits for the pending response, however large it is', async
 })
 
 test('a pipelined request is parsed after the previous response is delivered, not inside deliver()', async (context) => {
-  const callers: ReadCaller[] = []
+  const callers: ReadRequestClient[] = []
   const plan = {
     cachedResponse: () => undefined,
     share: () => undefined,
-    serve: (_: boolean, caller: ReadCaller) => void callers.push(caller),
+    serve: (_: boolean, caller: ReadRequestClient) => void callers.push(caller),
     heldBytes: 0,
   }
   const { port } = await serve(context, {

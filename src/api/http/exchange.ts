@@ -2,11 +2,11 @@
  * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (direct.ts).
  */
 import type { Clock, HanseError } from '#base'
-import type { CachedRequest, ReadCaller } from './read-plan.ts'
+import type { CachedRequest, ReadRequestClient } from './read-plan.ts'
 import type { RequestTimes } from './request-times.ts'
 import type { ApiResponse } from './response.ts'
 
-export abstract class Exchange implements ReadCaller {
+export abstract class Exchange implements ReadRequestClient {
   /**
    * The latency series for the request. Undefined until a route matches, so that arbitrary client paths cannot create
    * series.

@@ -20,7 +20,7 @@ export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 /** Maximum chunks per body. Processing even a one-byte chunk costs as much as processing several hundred bytes. */
 export const MAX_BODY_CHUNKS = 8_192
 /** Maximum bytes to read and discard from a body that is no longer needed. */
-export const MAX_DROPPED_BYTES = 4 * 1024 * 1024
+export const MAX_DISCARDED_BODY_BYTES = 4 * 1024 * 1024
 const MAX_DROPPED_CHUNKS = 1_024
 
 export interface IncomingOptions {
@@ -105,7 +105,7 @@ function dropRest(request: IncomingMessage): void {
   let [bytes, chunks] = [0, 0]
   request.on('data', (chunk: Buffer) => {
     bytes += chunk.length
-    if (bytes > MAX_DROPPED_BYTES || ++chunks > MAX_DROPPED_CHUNKS) request.destroy()
+    if (bytes > MAX_DISCARDED_BODY_BYTES || ++chunks > MAX_DROPPED_CHUNKS) request.destroy()
   })
 }
 

@@ -8,7 +8,7 @@ const GO_ESCAPED = /[<>&\u2028\u2029]/
 const GO_ESCAPED_ALL = /[<>&\u2028\u2029]/g
 const PRETTY_INDENT = 4
 /** List items encoded per step. */
-export const STEP_ITEMS = 32
+export const JSON_ITEMS_PER_STEP = 32
 const COMMA = Buffer.from(',')
 
 /** @param value - a JSON-serializable value, as returned by `kind.toJson()` */
@@ -25,16 +25,16 @@ export function jsonBytes(value: unknown, pretty: boolean): Buffer {
 export function* jsonListBytes<T>(items: readonly T[], show: (item: T) => unknown, pretty: boolean): Steps<Buffer> {
   const part = (at: number) =>
     jsonBytes(
-      items.slice(at, at + STEP_ITEMS).map((item) => show(item)),
+      items.slice(at, at + JSON_ITEMS_PER_STEP).map((item) => show(item)),
       pretty,
     )
   let last = part(0)
-  if (items.length <= STEP_ITEMS) return last
+  if (items.length <= JSON_ITEMS_PER_STEP) return last
   const endBytes = (pretty ? '\n]\n' : ']').length
   const parts: Buffer[] = []
-  for (let at = STEP_ITEMS; at < items.length; at += STEP_ITEMS) {
+  for (let at = JSON_ITEMS_PER_STEP; at < items.length; at += JSON_ITEMS_PER_STEP) {
     parts.push(last.subarray(0, -endBytes), COMMA)
-    yield Math.ceil((items.length - at) / STEP_ITEMS)
+    yield Math.ceil((items.length - at) / JSON_ITEMS_PER_STEP)
     last = part(at).subarray('['.length)
   }
   return Buffer.concat([...parts, last])

@@ -2,7 +2,7 @@
  * Parses a raw request target into a path for route lookup, with the same decoding and cleaning as Go's HTTP server.
  */
 
-export type PathReading =
+export type PathParseResult =
   | { readonly kind: 'path'; readonly path: string; readonly search: string }
   | { readonly kind: 'redirect'; readonly location: string }
   | { readonly kind: 'bad' }
@@ -17,7 +17,7 @@ const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
 /** KV keys can be arbitrary, so their paths are not cleaned. */
 const UNCLEANED_PREFIX = '/v1/kv/'
 
-export function readPath(target: string): PathReading {
+export function readPath(target: string): PathParseResult {
   if (target.length > MAX_TARGET_CHARACTERS) return { kind: 'bad' }
   const mark = target.indexOf('?')
   const raw = mark === -1 ? target : target.slice(0, mark)

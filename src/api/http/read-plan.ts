@@ -34,7 +34,7 @@ export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) 
   write: (pretty, work) => work.run(jsonListBytes(items() ?? [], show, pretty)),
 })
 
-export interface ReadTraits {
+export interface ReadHeaderOptions {
   /** Whether error responses carry index 1 and no known leader, as Consul's catalog errors do. */
   readonly metaOnError?: boolean
   /** Whether to send `X-Consul-Effective-Consistency`. */
@@ -48,7 +48,7 @@ export interface PlanContext {
   readonly work: TimeSlicer
 }
 
-export interface ReadCaller {
+export interface ReadRequestClient {
   readonly remoteAddress: string
   /** Calls back if the connection closes before the response is sent. */
   onGone(callback: () => void): void
@@ -70,7 +70,7 @@ export interface ReadPlan {
    * Returns the response if it is available synchronously. Otherwise returns undefined and delivers it later. Never
    * throws: errors become responses.
    */
-  serve(gzip: boolean, caller: ReadCaller): ApiResponse | undefined
+  serve(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined
   /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
   share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
   /** The size of the response bodies that the plan retains, in bytes. */
@@ -113,7 +113,7 @@ interface Prepared {
   readonly zipped: ApiResponse | undefined
 }
 
-export interface ReadPlanOptions<A, R> extends ReadTraits {
+export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
   readonly context: PlanContext
   readonly operation: ReadOperation<A & ReadArgs, R & QueryMeta>
   readonly args: A & ReadArgs
@@ -173,14 +173,14 @@ class Plan<A, R> implements ReadPlan {
     }
   }
 
-  serve(gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
+  serve(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined {
     const cachedResponse = this.cachedResponse(gzip)
     if (cachedResponse !== undefined) return cachedResponse
     this.#prepared = undefined
     return this.#execute(gzip, caller)
   }
 
-  #execute(gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
+  #execute(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined {
     const { context, operation, args } = this.#options
     try {
       const result = context.endpoints.cachedRead(operation, args)
@@ -199,7 +199,7 @@ class Plan<A, R> implements ReadPlan {
   }
 
   /** Like `serve()`, for a result that has already been read. */
-  respondWith(result: CachedResult<R & QueryMeta>, gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
+  respondWith(result: CachedResult<R & QueryMeta>, gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined {
     try {
       const prepared = this.#prepare(result, gzip)
       if (!(prepared instanceof Promise)) {
@@ -223,7 +223,7 @@ class Plan<A, R> implements ReadPlan {
     return this.#error(thrown)
   }
 
-  async #call(gzip: boolean, caller: ReadCaller): Promise<ApiResponse> {
+  async #call(gzip: boolean, caller: ReadRequestClient): Promise<ApiResponse> {
     const { context, operation, args, present, pretty } = this.#options
     try {
       const reply = await context.endpoints.call(operation, args, caller)
@@ -302,7 +302,7 @@ class Plan<A, R> implements ReadPlan {
   }
 }
 
-function awaitedBy(caller: ReadCaller, bytes: Buffer | Promise<Buffer>): Buffer | Promise<Buffer> {
+function awaitedBy(caller: ReadRequestClient, bytes: Buffer | Promise<Buffer>): Buffer | Promise<Buffer> {
   if (bytes instanceof Promise) caller.deferHalfCloseFor(bytes)
   return bytes
 }
@@ -318,9 +318,9 @@ const zippedAs = ({ status, headers }: ApiResponse, body: Buffer): ApiResponse =
 class WaitingCaller<A, R> implements WaitCallbacks<R & QueryMeta> {
   readonly #plan: Plan<A, R>
   readonly #gzip: boolean
-  readonly #caller: ReadCaller
+  readonly #caller: ReadRequestClient
 
-  constructor(plan: Plan<A, R>, gzip: boolean, caller: ReadCaller) {
+  constructor(plan: Plan<A, R>, gzip: boolean, caller: ReadRequestClient) {
     this.#plan = plan
     this.#gzip = gzip
     this.#caller = caller

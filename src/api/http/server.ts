@@ -27,7 +27,7 @@ import { FastPath } from './fast-path.ts'
 import { configuredHeaders } from './header-text.ts'
 import { Incoming, type IncomingOptions } from './incoming.ts'
 import { ParsedRequest, rejectEnterpriseParams } from './parsed-request.ts'
-import { type PathReading, readPath } from './path.ts'
+import { type PathParseResult, readPath } from './path.ts'
 import type { HttpsOptions } from './port-tls.ts'
 import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import type { CachedRequest } from './read-plan.ts'
@@ -46,7 +46,7 @@ import {
 import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
-type Target = Extract<PathReading, { readonly kind: 'path' }>
+type Target = Extract<PathParseResult, { readonly kind: 'path' }>
 
 /** Shared by all requests without parameters, so it must not be modified. */
 const NO_QUERY = new URLSearchParams()

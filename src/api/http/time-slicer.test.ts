@@ -12,9 +12,9 @@ import { type Clock, ManualClock, seededRandom, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority, DirEntry } from '#codec'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
-import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
+import { JSON_ITEMS_PER_STEP, jsonBytes, jsonListBytes } from './json-bytes.ts'
 import { get } from './testing/raw-client-fixture.ts'
-import { MAX_PAUSED, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
+import { MAX_PAUSED_TASKS, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 
 /** A clock on which each step takes a whole time slice. */
 function slowClock(): Clock {
@@ -61,9 +61,9 @@ test('work that fails after a pause does not affect other work', async () => {
   assert.equal(await other, 'other')
 })
 
-test('at most MAX_PAUSED tasks are paused at a time', async () => {
+test('at most MAX_PAUSED_TASKS tasks are paused at a time', async () => {
   const work = new TimeSlicer(slowClock())
-  const paused = Array.from({ length: MAX_PAUSED }, () => work.run(counting('paused', 3)))
+  const paused = Array.from({ length: MAX_PAUSED_TASKS }, () => work.run(counting('paused', 3)))
   assert.ok(paused.every((each) => each instanceof Promise))
   assert.equal(work.run(counting('further', 3)), 'further')
   await Promise.all(paused)
@@ -73,7 +73,7 @@ test('a list rendered in steps has the same bytes as when rendered at once, for 
   const random = seededRandom(1)
   const work = new TimeSlicer(slowClock())
   const values = [null, '', '<ä>\u2028]', [], {}, { a: [1, { b: ']\n' }] }, 1.5]
-  for (let length = 0; length <= 3 * STEP_ITEMS + 1; length++) {
+  for (let length = 0; length <= 3 * JSON_ITEMS_PER_STEP + 1; length++) {
     const items = Array.from({ length }, () => values[random.int(values.length)])
     for (const pretty of [false, true]) {
       assert.equal(
@@ -116,7 +116,7 @@ async function serveList(t: TestContext, keys: number) {
 }
 
 test('a long list does not block writes, and shows the data as of the request', async (t) => {
-  const keys = 200 * STEP_ITEMS
+  const keys = 200 * JSON_ITEMS_PER_STEP
   const { server, state } = await serveList(t, keys)
   const { toJson } = DirEntry
   for (const [at, query] of ['', '&consistent', '&pretty', '&index=1'].entries()) {
@@ -143,7 +143,7 @@ test('a long list does not block writes, and shows the data as of the request', 
 })
 
 test('a client that half-closes after its request gets the whole long list before the connection closes', async (t) => {
-  const { server, state } = await serveList(t, 40 * STEP_ITEMS)
+  const { server, state } = await serveList(t, 40 * JSON_ITEMS_PER_STEP)
   const { certPem: cert, keyPem: key } = createCertificate({ ca: createCertificateAuthority(), commonName: 'server' })
   const host = '127.0.0.1'
   const tls = { cert, key, requestCert: false, rejectUnauthorized: false }

@@ -13,7 +13,7 @@ export const TIME_SLICE_MS = 4
  * Maximum paused tasks, since each holds its partial output. Further tasks run to completion synchronously, which
  * applies backpressure to their clients.
  */
-export const MAX_PAUSED = 32
+export const MAX_PAUSED_TASKS = 32
 
 interface Paused {
   left: number
@@ -35,7 +35,10 @@ export class TimeSlicer {
    * Runs the work and returns its result, synchronously if it fits in one slice. @throws errors from the first slice
    */
   run<T>(steps: Steps<T>): T | Promise<T> {
-    const first = this.#advance(steps, this.#paused.length < MAX_PAUSED ? TIME_SLICE_MS : Number.POSITIVE_INFINITY)
+    const first = this.#advance(
+      steps,
+      this.#paused.length < MAX_PAUSED_TASKS ? TIME_SLICE_MS : Number.POSITIVE_INFINITY,
+    )
     if (first.done) return first.value
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     const paused: Paused = {

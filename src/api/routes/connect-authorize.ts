@@ -24,7 +24,7 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
   const authorize = call(async (request) => {
     const { Target, ClientCertURI } = decodeBody(ConnectAuthorizeRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     requireServiceWrite(await requestPermissions(context, request), Target)
-    const caller = callerOf(ClientCertURI)
+    const caller = parseClientIdentity(ClientCertURI)
     const shown = (Authorized: boolean, Reason: string) => jsonResponse({ Authorized, Reason }, request.pretty)
     if (caller.kind !== 'service') return shown(false, 'The caller is not a service')
     const found = evaluateIntentions(await intentionsAbout(Target), {
@@ -47,7 +47,7 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
 }
 
 /** @throws HanseError CLIENT_IDENTITY_INVALID */
-function callerOf(uri: string): SpiffeId {
+function parseClientIdentity(uri: string): SpiffeId {
   try {
     return parseSpiffeId(uri)
   } catch (thrown) {

@@ -115,7 +115,7 @@ function executeArgs(
     QueryIDOrName,
     Limit: Number(limit),
     Connect: parseBool(request.query.get('connect') ?? '') ?? false,
-    Source: { ...sourceOf(request.query, request.datacenter || datacenter, agentNode), Ip: callerOf(request) },
+    Source: { ...sourceOf(request.query, request.datacenter || datacenter, agentNode), Ip: clientAddressOf(request) },
     Agent: QuerySource.of({ Datacenter: datacenter, Node: agentNode }),
   })
 }
@@ -124,7 +124,7 @@ function executeArgs(
  * Returns the client's address, preferring X-Forwarded-For. That header can be spoofed, but it affects only the order
  * of instances.
  */
-function callerOf(request: ApiRequest): string {
+function clientAddressOf(request: ApiRequest): string {
   const forwarded = request.header('x-forwarded-for')?.split(',')[0]?.trim()
   return forwarded || request.remoteAddress.replace(/^::ffff:/, '')
 }

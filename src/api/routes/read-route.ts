@@ -6,7 +6,7 @@ import type { QueryMeta, QueryOptions } from '#codec'
 import type { ReadOperation } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { type ReadOptions, readOptions } from '../http/read-options.ts'
-import { type PlanContext, type Presented, type ReadTraits, readPlan } from '../http/read-plan.ts'
+import { type PlanContext, type Presented, type ReadHeaderOptions, readPlan } from '../http/read-plan.ts'
 import type { PlanRequest, ReadHandler } from '../http/route.ts'
 import type { TranslationContext } from '../wan-addresses.ts'
 
@@ -21,7 +21,7 @@ export interface RouteContext extends PlanContext, Pick<TranslationContext, 'tra
 /** The arguments common to every read: the target datacenter, the token and the query options. */
 export type ReadTarget = ReadOptions & { readonly Datacenter: string; readonly Token: string }
 
-export interface ReadRouteOptions<A, R> extends ReadTraits {
+export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
   /** @throws HanseError for invalid parameters */
   readonly args: (request: PlanRequest, target: ReadTarget) => A & QueryOptions & { readonly Datacenter: string }

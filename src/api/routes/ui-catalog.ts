@@ -50,7 +50,7 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
     format: 'ui gateway-services-nodes',
     args: (request, target) =>
       ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing gateway name') }),
-    present: ({ Dump }) => asJson(() => behind(Dump ?? [], domain)),
+    present: ({ Dump }) => asJson(() => summarizeGatewayServices(Dump ?? [], domain)),
   })
   const exported = readRoute(context, {
     operation: internal.exportedServicesForPeer,
@@ -122,7 +122,7 @@ function summaryOf({ name, instances, sidecars, isLinked }: GatheredService): ob
 }
 
 /** Summarizes the services behind a gateway. A service appears once, even if the gateway serves it on several ports. */
-function behind(dump: NonNullable<IndexedServiceDump['Dump']>, domain: string): readonly object[] {
+function summarizeGatewayServices(dump: NonNullable<IndexedServiceDump['Dump']>, domain: string): readonly object[] {
   const byName = Map.groupBy(dump, ({ Service }) => Service?.Service ?? '')
   return [...byName].map(([name, found]) => {
     const instances = new Map(

@@ -4,7 +4,7 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
-import { type CacheHandle, type Generations, MAX_AGE_MS } from '#cache'
+import { type CacheHandle, type Generations, MAX_WORKER_STALENESS_MS } from '#cache'
 import { MAX_QUERY_BYTES } from '../dns/message.ts'
 import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
 
@@ -138,7 +138,8 @@ export class DnsWorker {
   }
 
   #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {
-    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_AGE_MS) return false
+    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_WORKER_STALENESS_MS)
+      return false
     const known = this.#answers.get(message.toString('latin1', ID_BYTES))
     if (known === undefined || !this.#generations.isValid(known.cacheHandle)) return false
     const use = known.uses++

@@ -9,12 +9,12 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
 import { type Clock, minorGcTrigger } from '#base'
-import { type CacheHandle, type Generations, MAX_AGE_MS, Pins, requestCacheKey } from '#cache'
+import { type CacheHandle, type Generations, MAX_WORKER_STALENESS_MS, Pins, requestCacheKey } from '#cache'
 import { PendingConnections } from '#net'
 import { renewTls } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
 import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-response.ts'
-import type { MainLink } from './main-link.ts'
+import type { MainThreadConnector } from './main-link.ts'
 import {
   type Address,
   connectionPreamble,
@@ -46,7 +46,7 @@ export class HttpWorker {
   readonly #clock: Clock
   readonly #generations: Generations
   readonly #pins: Pins
-  readonly #link: MainLink
+  readonly #link: MainThreadConnector
   readonly #raw: RawResponseWriter
   readonly #responses = new Map<string, CachedResponse>()
   #bytes = 0
@@ -56,7 +56,7 @@ export class HttpWorker {
   readonly #secure: TlsServer[] = []
   readonly #onForwarded = minorGcTrigger(COLLECT_AFTER_BYTES)
 
-  constructor(options: WorkerThreadOptions, generations: Generations, link: MainLink, clock: Clock) {
+  constructor(options: WorkerThreadOptions, generations: Generations, link: MainThreadConnector, clock: Clock) {
     this.#options = options
     this.#generations = generations
     this.#pins = new Pins(options.pins)
@@ -112,7 +112,7 @@ export class HttpWorker {
     const known = this.#responses.get(request)
     if (known === undefined) return false
     const ageMs = this.#generations.ageMs(this.#clock)
-    if (ageMs > MAX_AGE_MS) return false
+    if (ageMs > MAX_WORKER_STALENESS_MS) return false
     const { cacheHandle: handle } = known
     this.#pins.pin(handle)
     if (!this.#generations.isValid(handle) || this.#clock.nowMs() > known.untilMs) {

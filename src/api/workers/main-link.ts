@@ -33,7 +33,7 @@ interface Attempt {
   failingSinceMs?: number | undefined
 }
 
-export class MainLink {
+export class MainThreadConnector {
   readonly #clock: Clock
   readonly #post: (message: FromWorker) => void
   /**

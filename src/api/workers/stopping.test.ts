@@ -15,7 +15,7 @@ import { ManualClock, silentLogger } from '#base'
 import { ADMISSION_THRESHOLD } from '#cache'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import { LINK_RETRY_TIMEOUT_MS, MainLink } from './main-link.ts'
+import { LINK_RETRY_TIMEOUT_MS, MainThreadConnector } from './main-link.ts'
 import type { FromWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
@@ -156,7 +156,7 @@ async function linkToFullServer(context: TestContext, isFull: () => boolean) {
   })
   const clock = new ManualClock()
   const posted: FromWorker['kind'][] = []
-  new MainLink(socket, clock, ({ kind }) => posted.push(kind)).open(accepted, 'line\n', () => {
+  new MainThreadConnector(socket, clock, ({ kind }) => posted.push(kind)).open(accepted, 'line\n', () => {
     accepted.end('linked')
     return () => {}
   })

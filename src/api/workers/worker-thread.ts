@@ -9,7 +9,7 @@ import { messageOf, ownHeap, surviveUncaughtErrors, systemClock } from '#base'
 import { Generations } from '#cache'
 import { DnsWorker } from './dns-worker.ts'
 import { HttpWorker } from './http-worker.ts'
-import { MainLink } from './main-link.ts'
+import { MainThreadConnector } from './main-link.ts'
 import {
   DNS_CACHE_BYTES,
   type FromWorker,
@@ -31,7 +31,7 @@ async function run(
   post: (message: FromWorker) => void,
 ): Promise<(message: ToWorker) => void> {
   const generations = new Generations(options.generations)
-  const link = new MainLink(options.socket, systemClock, post)
+  const link = new MainThreadConnector(options.socket, systemClock, post)
   const http = new HttpWorker(options, generations, link, systemClock)
   const dns = new DnsWorker(generations, systemClock, post)
   const open = new Set<Port>()

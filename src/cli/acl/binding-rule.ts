@@ -21,7 +21,11 @@ const FIELD_FLAGS: FlagSpecs = {
     value: 'expression',
     help: 'Expression that selects the logins to which the rule applies (default: all)',
   },
-  'bind-type': { kind: 'string', value: 'type', help: 'What the rule binds tokens to: service, node, role, policy or templated-policy' },
+  'bind-type': {
+    kind: 'string',
+    value: 'type',
+    help: 'What the rule binds tokens to: service, node, role, policy or templated-policy',
+  },
   'bind-name': {
     kind: 'string',
     value: 'name',

@@ -53,7 +53,7 @@ export function linksOf(flags: Flags, prefix = ''): Links {
             {
               TemplateID: '',
               TemplateName: template,
-              TemplateVariables: variablesOf(flags, prefix),
+              TemplateVariables: templateVariablesOf(flags, prefix),
               Datacenters: null,
             },
           ],
@@ -79,7 +79,7 @@ export function requireAnyLink(what: string, links: readonly (readonly unknown[]
 }
 
 /** Parses `-var name:value`. The only variable that templates support is `name`. @throws FLAG_VALUE */
-export function variablesOf(flags: Flags, prefix = ''): { Name: string } | null {
+export function templateVariablesOf(flags: Flags, prefix = ''): { Name: string } | null {
   // -append-templated-policy takes its variable from -append-var, or else from -var.
   const flag = flags.list(`${prefix}var`).length > 0 ? `${prefix}var` : 'var'
   const values = flags.list(flag).map((text) => {

@@ -7,7 +7,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { variablesOf } from './links.ts'
+import { templateVariablesOf } from './links.ts'
 import { FORMAT_FLAGS, policyLines, printFormatted } from './text.ts'
 
 const Template = struct('TemplatedPolicy', {
@@ -72,7 +72,7 @@ export const preview: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const name = nameOf(context.flags)
-      const body = { Name: variablesOf(context.flags)?.Name ?? '' }
+      const body = { Name: templateVariablesOf(context.flags)?.Name ?? '' }
       const path = `/v1/acl/templated-policy/preview/${name}`
       const doing = 'Failed to generate the templated policy preview'
       const policy = await agent.write(doing, 'POST', { path, kind: ACLPolicy }, body)

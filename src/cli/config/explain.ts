@@ -38,7 +38,11 @@ entry that sets it. A line without a config entry shows a default.`,
   flagsAnywhere: true,
   flags: {
     ...API_FLAGS,
-    from: { kind: 'string', value: 'service', help: 'Downstream service that makes the call; also shows the upstream settings of that service' },
+    from: {
+      kind: 'string',
+      value: 'service',
+      help: 'Downstream service that makes the call; also shows the upstream settings of that service',
+    },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {

@@ -5,7 +5,7 @@ import {
   CONFIG_GRACE_PERIODS_MS,
   type ConfigGracePeriods,
   fetchSidecarConfig,
-  leaveAgent,
+  notifyAgentOfShutdown,
   Sidecar,
   unsupportedSettings,
   watchSidecarConfig,
@@ -54,7 +54,7 @@ export async function runSidecar(context: CommandContext): Promise<number> {
     if (flags.bool('check')) return await check(proxyId, client, context)
     await watchSidecarConfig(proxyId, sidecar, { ...dependencies, random: systemRandom, graceMs, signal })
     log.info('stopping')
-    await leaveAgent(proxyId, dependencies)
+    await notifyAgentOfShutdown(proxyId, dependencies)
     await drainGracefully(drainMs, (leftMs) => sidecar.drain(leftMs))
   } finally {
     sidecar.close()

@@ -12,8 +12,8 @@ import {
   type FederationSecret,
   federationError,
   federationSettings,
+  findFederationSecretProblems,
   parseFederationSecret,
-  secretFlaws,
 } from '#federation'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -21,7 +21,7 @@ import { type FileOutcome, type NewFile, writeFileSet } from '../file-set.ts'
 import { unusedKeyWarning } from '../gossip-key.ts'
 import { readText } from '../input.ts'
 import { checkFileName } from '../tls/ca-create.ts'
-import { CERTIFICATE_FLAGS, certificateContents, DOMAIN_DEFAULT } from '../tls/cert-create.ts'
+import { CERTIFICATE_FLAGS, certificateContents, DEFAULT_CERTIFICATE_DOMAIN } from '../tls/cert-create.ts'
 
 const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
@@ -32,7 +32,7 @@ const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', 
 /** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()` */
 function usableSecret(text: string, source: string, datacenter: string): FederationSecret {
   const secret = parseFederationSecret(text, source)
-  const [flaw] = secretFlaws(secret, systemClock.wallMs())
+  const [flaw] = findFederationSecretProblems(secret, systemClock.wallMs())
   if (flaw) throw federationError('SECRET_KEY_INVALID', { source, ...flaw })
   if (secret.serverConfig.primaryDatacenter.toLowerCase() === datacenter) {
     throw federationError('SECRET_OWN_DATACENTER', { source, datacenter })
@@ -41,7 +41,7 @@ function usableSecret(text: string, source: string, datacenter: string): Federat
 }
 
 function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): readonly NewFile[] {
-  const domain = flags.string('domain') ?? DOMAIN_DEFAULT
+  const domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN
   const directory = resolve(flags.string('config-dir') ?? datacenter)
   const name = `${datacenter}-server-${domain}-0`
   const tls = {
@@ -58,7 +58,11 @@ function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): re
     acls: secret.replicationToken !== undefined,
     replicationToken: secret.replicationToken,
   })
-  const text = JSON.stringify({ ...settings, ...(domain === DOMAIN_DEFAULT ? {} : { domain }) }, undefined, 2)
+  const text = JSON.stringify(
+    { ...settings, ...(domain === DEFAULT_CERTIFICATE_DOMAIN ? {} : { domain }) },
+    undefined,
+    2,
+  )
   return [
     { path: tls.ca, text: secret.caCert, mode: PUBLIC_MODE },
     { path: tls.cert, text: pair.certPem, mode: PUBLIC_MODE },
@@ -130,7 +134,7 @@ certificate expires. Delete the secret afterwards.`,
     const datacenter = flags.string('dc')?.toLowerCase()
     if (datacenter === undefined) throw cliError('FLAG_VALUE', { flag: 'dc', value: '', wanted: 'a datacenter' })
     checkFileName('dc', datacenter)
-    checkFileName('domain', flags.string('domain') ?? DOMAIN_DEFAULT)
+    checkFileName('domain', flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN)
     const text = await readText(file === '-' ? file : `@${file}`, context)
     const secret = usableSecret(text, file, datacenter)
     const directory = resolve(flags.string('config-dir') ?? datacenter)

@@ -5,7 +5,7 @@ import { IntentionCheckResponse } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { callQuery, requireSourceDatacenterSupport } from './names.ts'
+import { intentionQuery, requireSourceDatacenterSupport } from './names.ts'
 
 const ERROR_PREFIX = 'Error checking the connection'
 const CHECK = { path: '/v1/connect/intentions/check', kind: IntentionCheckResponse } as const
@@ -24,7 +24,7 @@ export const command: Command = {
     },
   },
   run(context) {
-    const query = callQuery(context)
+    const query = intentionQuery(context)
     return withAgent(context, async (agent) => {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)

@@ -10,7 +10,7 @@ import { readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { primaryReadQuery } from '../read-modify-write.ts'
 import {
-  EXACT_PATH,
+  EXACT_INTENTION_PATH,
   formatIntention,
   requireSourceDatacenterSupport,
   SOURCE_DATACENTER,
@@ -92,7 +92,7 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
   }
   const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
   const query = { source: SourceName, destination: DestinationName, ...ofDatacenter }
-  await agent.send(doing, 'PUT', EXACT_PATH, { query, body: bodyOf(intention) })
+  await agent.send(doing, 'PUT', EXACT_INTENTION_PATH, { query, body: bodyOf(intention) })
   return true
 }
 

@@ -8,7 +8,7 @@ import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const MaybeIntention = pointer(Intention)
-export const EXACT_PATH = '/v1/connect/intentions/exact'
+export const EXACT_INTENTION_PATH = '/v1/connect/intentions/exact'
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 /** Parses the source and destination arguments. @throws ARGUMENTS with the message of Consul's CLI */
@@ -43,7 +43,7 @@ export async function requireSourceDatacenterSupport(
 type Named = Pick<CommandContext, 'args' | 'flags'>
 
 /** Returns the query parameters for the source, the destination and the source datacenter. @throws ARGUMENTS */
-export function callQuery({ args, flags }: Named): Query {
+export function intentionQuery({ args, flags }: Named): Query {
   const datacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
   return { ...sourceAndDestination(args), ...(datacenter !== '' && { 'source-datacenter': datacenter }) }
 }
@@ -60,7 +60,7 @@ export function intentionLocation({ args, flags }: Named): { readonly path: stri
       message: `"${id}" is not an intention ID: specify an ID, or a source and a destination`,
     })
   }
-  return { path: EXACT_PATH, query: callQuery({ args, flags }) }
+  return { path: EXACT_INTENTION_PATH, query: intentionQuery({ args, flags }) }
 }
 
 /** Reads the intention that the arguments identify. @throws REQUEST_FAILED, also if it does not exist */

@@ -91,16 +91,32 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     },
     'answer-lifecycle': { kind: 'bool', help: 'See the same flag of `hanse connect envoy`' },
     'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'See the same flag of `hanse connect envoy`' },
-    'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'See the same flag of `hanse connect envoy`' },
+    'prometheus-service-metrics-url': {
+      kind: 'string',
+      value: 'url',
+      help: 'See the same flag of `hanse connect envoy`',
+    },
     redirector: {
       kind: 'string',
       value: 'address',
       help: 'Address of the node’s redirector, which sets up traffic redirection for pods that lack the privileges to do so',
     },
     'redirector-port': { kind: 'number', value: 'port', help: 'Port of the redirector' },
-    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'See the same flag of `hanse connect redirect-traffic`' },
-    'exclude-outbound-port': { kind: 'list', value: 'port', help: 'See the same flag of `hanse connect redirect-traffic`' },
-    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    'exclude-inbound-port': {
+      kind: 'list',
+      value: 'port',
+      help: 'See the same flag of `hanse connect redirect-traffic`',
+    },
+    'exclude-outbound-port': {
+      kind: 'list',
+      value: 'port',
+      help: 'See the same flag of `hanse connect redirect-traffic`',
+    },
+    'exclude-outbound-cidr': {
+      kind: 'list',
+      value: 'network',
+      help: 'See the same flag of `hanse connect redirect-traffic`',
+    },
     'exclude-uid': { kind: 'list', value: 'user', help: 'See the same flag of `hanse connect redirect-traffic`' },
   },
   async run(context) {

@@ -20,11 +20,14 @@ export function kvPath(key: string): string {
 const Entries = listOf(DirEntry)
 
 /** Builds the request for a key's entry, or, with `recurse`, for all entries with that prefix. */
-export const entriesAt = (key: string): ApiResource<readonly DirEntry[]> => ({ path: kvPath(key), kind: Entries })
+export const kvEntriesResource = (key: string): ApiResource<readonly DirEntry[]> => ({
+  path: kvPath(key),
+  kind: Entries,
+})
 
 /** Reads a key's entry or all entries with a prefix. Returns an empty list if none exist. @throws REQUEST_FAILED */
 export async function findEntries(agent: AgentApi, key: string, query: Query): Promise<readonly DirEntry[]> {
-  return (await agent.find(KV_ERROR_PREFIX, entriesAt(key), query)) ?? []
+  return (await agent.find(KV_ERROR_PREFIX, kvEntriesResource(key), query)) ?? []
 }
 
 /** Whether a conditional write succeeded. The response body is `true` or `false`. */

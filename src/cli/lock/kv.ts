@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Backoff, type BackoffLimits, messageOf, systemClock, systemRandom } from '#base'
 import { blockingResponses, type HttpClient, type Query, type SendQuery, segment } from '#client'
 import { type DirEntry, string, struct } from '#codec'
-import { entriesAt, kvPath, wasApplied } from '../kv/entries.ts'
+import { kvEntriesResource, kvPath, wasApplied } from '../kv/entries.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '15s'
@@ -29,13 +29,13 @@ export class LockKv {
   }
 
   async read({ key, recurse }: WatchedKeys): Promise<readonly DirEntry[]> {
-    return (await this.#client.find(entriesAt(key), { query: { recurse, consistent: true } })) ?? []
+    return (await this.#client.find(kvEntriesResource(key), { query: { recurse, consistent: true } })) ?? []
   }
 
   /** Yields the current entries, and again after each change (blocking queries). */
   async *watch({ key, recurse }: WatchedKeys, signal: AbortSignal): AsyncGenerator<readonly DirEntry[]> {
     const ask: SendQuery = (path, query) => this.#client.getAllowingNotFound(path, { query, signal })
-    const question = entriesAt(key)
+    const question = kvEntriesResource(key)
     const followed = { path: question.path, query: { recurse, consistent: true }, wait: WAIT }
     for await (const { response: answer } of blockingResponses(followed, { ask, clock: systemClock, signal })) {
       yield this.#client.decodeIfFound(question, answer) ?? []

@@ -16,7 +16,7 @@ import { type PemPaths, rejectExistingFiles, writePair } from '../pem-files.ts'
 import { checkFileName } from './ca-create.ts'
 
 const DATACENTER_DEFAULT = 'dc1'
-export const DOMAIN_DEFAULT = 'consul'
+export const DEFAULT_CERTIFICATE_DOMAIN = 'consul'
 /** Upper bound of the sequence number in file names. */
 const MAX_NUMBER = 10_000
 const KINDS = ['server', 'client', 'cli'] as const
@@ -42,7 +42,7 @@ function kindOf(flags: Flags): CertificateKind {
 
 /** Flags for the contents of a certificate, other than its datacenter. */
 export const CERTIFICATE_FLAGS = {
-  domain: { kind: 'string', value: 'domain', help: `DNS domain (default: ${DOMAIN_DEFAULT})` },
+  domain: { kind: 'string', value: 'domain', help: `DNS domain (default: ${DEFAULT_CERTIFICATE_DOMAIN})` },
   days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${CERTIFICATE_DAYS_DEFAULT})` },
   'additional-dnsname': { kind: 'list', value: 'name', help: 'Additional DNS SAN; repeatable' },
   'additional-ipaddress': {
@@ -65,7 +65,7 @@ export function certificateContents(
   { kind, datacenter, node }: CertificateOwner,
   flags: Flags,
 ): Omit<CertificateOptions, 'ca'> {
-  const name = `${kind}.${datacenter}.${flags.string('domain') ?? DOMAIN_DEFAULT}`
+  const name = `${kind}.${datacenter}.${flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN}`
   return {
     commonName: name,
     dnsNames: [
@@ -120,7 +120,7 @@ export const command: Command = {
   },
   async run({ flags, print }) {
     const kind = kindOf(flags)
-    const domain = flags.string('domain') ?? DOMAIN_DEFAULT
+    const domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN
     const datacenter = flags.string('dc') ?? DATACENTER_DEFAULT
     checkFileName('dc', datacenter)
     checkFileName('domain', domain)

@@ -115,7 +115,7 @@ function compileMatch(node: MatchNode, { fields, work }: CompileContext): Filter
     work.takeText(typeof value === 'string' || Array.isArray(value) ? value.length : 0)
     return test(value)
   }
-  return walk(steps, 0, counted, negative(node.operator))
+  return walk(steps, 0, counted, isNegatedOperator(node.operator))
 }
 
 const EACH = Symbol('each element')
@@ -139,7 +139,7 @@ function fieldOf(field: FilterField, name: string): FilterField | undefined {
 }
 
 /** Returns an operator's result for a missing value: only the negated operators are true. */
-function negative(operator: FilterOperator): boolean {
+function isNegatedOperator(operator: FilterOperator): boolean {
   return operator === 'Not Equal' || operator === 'Not In' || operator === 'Not Matches' || operator === 'Is Empty'
 }
 

@@ -36,7 +36,7 @@ export interface TextSource {
 }
 
 /** Sets an own property whatever its name, `__proto__` included. */
-export function setOwn(holder: TextObject, key: string, value: TextValue): void {
+export function setOwnProperty(holder: TextObject, key: string, value: TextValue): void {
   if (key === '__proto__') {
     Object.defineProperty(holder, key, { value, writable: true, enumerable: true, configurable: true })
   } else {
@@ -45,7 +45,7 @@ export function setOwn(holder: TextObject, key: string, value: TextValue): void 
 }
 
 /** Returns an own property or undefined, never an inherited one (`constructor`, `toString`). */
-export function getOwn(holder: TextObject, key: string): TextValue | undefined {
+export function getOwnProperty(holder: TextObject, key: string): TextValue | undefined {
   return Object.hasOwn(holder, key) ? holder[key] : undefined
 }
 

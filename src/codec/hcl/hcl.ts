@@ -9,11 +9,11 @@
 import { parseJson } from '../json/go-json.ts'
 import { textError } from './hcl-errors.ts'
 import {
-  getOwn,
+  getOwnProperty,
   isTextObject,
   MAX_TEXT_CHARACTERS,
   MAX_TEXT_VALUES,
-  setOwn,
+  setOwnProperty,
   type TextObject,
   type TextSource,
   type TextValue,
@@ -155,7 +155,7 @@ class HclParser {
   /** Sets a key. A second object under the same key turns the value into a list of both. */
   #add(into: TextObject, key: Token, value: TextValue): void {
     const name = String(key.value)
-    const before = getOwn(into, name)
+    const before = getOwnProperty(into, name)
     const objects = isTextObject(value) ? [value] : isListOfObjects(value) ? value : undefined
     if (objects && Array.isArray(before) && (this.#objectLists.has(before) || isListOfObjects(before))) {
       for (const object of objects) before.push(object)
@@ -165,10 +165,10 @@ class HclParser {
     if (objects && isTextObject(before)) {
       const list: TextValue[] = [before, ...objects]
       this.#objectLists.add(list)
-      setOwn(into, name, list)
+      setOwnProperty(into, name, list)
       return
     }
-    setOwn(into, name, value)
+    setOwnProperty(into, name, value)
     this.#source.notePlace?.(into, name, key.at)
   }
 

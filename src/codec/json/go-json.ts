@@ -177,7 +177,7 @@ function parseFastPath(text: string, maxObjects: number): JsonValue | undefined 
   if (
     NEEDS_STRICT_PARSER.test(text) ||
     !text.isWellFormed() ||
-    !opensAtMost(text, Math.min(maxObjects, MAX_JSON_DEPTH))
+    !isWithinObjectLimit(text, Math.min(maxObjects, MAX_JSON_DEPTH))
   ) {
     return undefined
   }
@@ -193,7 +193,7 @@ function parseFastPath(text: string, maxObjects: number): JsonValue | undefined 
  * Whether a text has at most `limit` objects and lists. Brackets inside strings are counted too, so this can
  * overestimate.
  */
-function opensAtMost(text: string, limit: number): boolean {
+function isWithinObjectLimit(text: string, limit: number): boolean {
   let count = 0
   for (const bracket of ['{', '[']) {
     for (let at = text.indexOf(bracket); at !== -1; at = text.indexOf(bracket, at + 1)) {

@@ -49,7 +49,7 @@ export function withLegacyForm<T extends object>(
   }
 }
 
-export interface CallerRuleAccessors<T> {
+export interface IntentionSourceAccessors<T> {
   /** Returns the source datacenter that an intention is restricted to, or empty for all datacenters. */
   datacenterOf(item: T): string
   /** Returns a key that identifies an intention's source, ignoring the source datacenter. */
@@ -64,9 +64,9 @@ export interface CallerRuleAccessors<T> {
  *
  * @returns undefined if no intention specifies a datacenter
  */
-export function withoutDatacenters<T>(
+export function downgradeDatacenterIntentions<T>(
   items: readonly (T | null)[] | null,
-  { datacenterOf, callersOf, denied }: CallerRuleAccessors<T>,
+  { datacenterOf, callersOf, denied }: IntentionSourceAccessors<T>,
 ): readonly T[] | undefined {
   const rules = (items ?? []).filter((item) => item !== null)
   const named = new Set(rules.flatMap((item) => (datacenterOf(item) === '' ? [] : callersOf(item))))

@@ -2,7 +2,7 @@
  * Schemas of intentions: the service-intentions config entry, and individual intentions as the API returns them.
  */
 import { foldCase } from '#base'
-import { withLegacyForm, withoutDatacenters } from '../schema/legacy-form.ts'
+import { downgradeDatacenterIntentions, withLegacyForm } from '../schema/legacy-form.ts'
 import {
   bool,
   bytes,
@@ -81,7 +81,7 @@ export type SourceIntention = ReturnType<typeof SourceIntention.of>
  * datacenter is denied in all datacenters. Returns undefined if no source is restricted.
  */
 export const sourcesWithoutDatacenters = (sources: ServiceIntentions['Sources']) =>
-  withoutDatacenters(sources, {
+  downgradeDatacenterIntentions(sources, {
     datacenterOf: ({ Datacenter }) => Datacenter,
     callersOf: ({ Peer, Name }) => JSON.stringify([Peer, foldCase(Name)]),
     denied: (source) => ({ ...source, Datacenter: '', Action: 'deny', Permissions: null }),
@@ -220,7 +220,7 @@ export const IntentionQueryRequest = struct('IntentionQueryRequest', {
 export type IntentionQueryRequest = ReturnType<typeof IntentionQueryRequest.of>
 
 const legacyIntentions = (intentions: readonly (Intention | null)[] | null) =>
-  withoutDatacenters(intentions, {
+  downgradeDatacenterIntentions(intentions, {
     datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
     callersOf: ({ SourcePeer, SourceName, DestinationName }) =>
       JSON.stringify([SourcePeer, foldCase(SourceName), foldCase(DestinationName)]),

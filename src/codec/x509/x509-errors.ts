@@ -27,7 +27,8 @@ export const x509Error = errorTable({
   X509_KEY_ENCRYPTED: {
     status: 400,
     message: ({ source }: { source: string }) => `cannot use private key "${source}": it is protected by a passphrase`,
-    hint: () => 'decrypt the key into a file that only you can read, by running: openssl pkey -in <key> -out <new file>',
+    hint: () =>
+      'decrypt the key into a file that only you can read, by running: openssl pkey -in <key> -out <new file>',
   },
   X509_EXPIRED: {
     status: 400,

@@ -15,7 +15,7 @@ import {
   selfSignatureDigest,
   signerFrom,
 } from './x509-issue.ts'
-import { certificateNames, summarizeCertificate } from './x509-read.ts'
+import { rawSubjectAndKeyIds, summarizeCertificate } from './x509-read.ts'
 
 interface Entry {
   readonly name: string
@@ -59,7 +59,7 @@ test('meshCertificateBody() is the recorded content of every root, intermediate,
   assert.ok(certificates.length >= 22, `only ${certificates.length} certificates`)
   for (const certificate of certificates) {
     const template = templateOf(certificate)
-    const names = certificateNames(issuerOf(certificate).raw)
+    const names = rawSubjectAndKeyIds(issuerOf(certificate).raw)
     assert.ok(names.subjectKeyId)
     const body = meshCertificateBody(template, { subject: names.subject, keyId: names.subjectKeyId })
     const selfSigned = certificate.verify(certificate.publicKey)

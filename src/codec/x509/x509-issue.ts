@@ -22,7 +22,7 @@ import {
   subjectKeyIdExtension,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { certificateNames, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
+import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x509-read.ts'
 
 /** digitalSignature, keyCertSign, cRLSign (RFC 5280 §4.2.1.3, first bit first). */
 const CA_KEY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
@@ -158,7 +158,7 @@ export function signerFrom(certificate: X509Certificate | string, key: KeyObject
   const subject = (read.subject ?? '').replaceAll('\n', ', ')
   if (!read.ca) throw x509Error('X509_NOT_A_CA', { source, subject })
   if (!read.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source, key: source, subject })
-  const names = certificateNames(read.raw)
+  const names = rawSubjectAndKeyIds(read.raw)
   return {
     subject: names.subject,
     keyId: names.subjectKeyId ?? meshKeyIdentifier(read.publicKey),

@@ -146,7 +146,7 @@ export function summarizeCertificate(certificate: X509Certificate): CertificateS
 }
 
 /** The fields of a CA certificate that are copied into the certificates that it signs. */
-export interface RawNames {
+export interface RawSubjectAndKeyIds {
   /** The subject's Name including tag and length, as needed for an issuer field. */
   readonly subject: Buffer
   readonly subjectKeyId: Buffer | undefined
@@ -195,7 +195,7 @@ export function certificateExtensions(der: Buffer): RawExtension[] {
  *
  * @throws X509_BAD_DER
  */
-export function certificateNames(der: Buffer): RawNames {
+export function rawSubjectAndKeyIds(der: Buffer): RawSubjectAndKeyIds {
   const content = contentOf(der)
   const first = content[0]?.tag === 0xa0 ? 1 : 0
   const subject = content[first + 4]

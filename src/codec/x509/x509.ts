@@ -22,7 +22,7 @@ import {
   subjectKeyIdExtension,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { certificateNames, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
+import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x509-read.ts'
 
 /** Default validity of a CA, in days. */
 export const CA_DAYS_DEFAULT = 1825
@@ -142,7 +142,7 @@ function issuerFrom(ca: PemPair): Issuer {
   if (!certificate.ca) throw x509Error('X509_NOT_A_CA', { source: 'ca', subject })
   const key = privateKeyFromPem(ca.keyPem, 'ca')
   if (!certificate.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source: 'ca', key: 'ca', subject })
-  const raw = certificateNames(certificate.raw)
+  const raw = rawSubjectAndKeyIds(certificate.raw)
   return { subject: raw.subject, keyId: raw.subjectKeyId ?? keyIdentifier(createPublicKey(key)), key }
 }
 

@@ -29,7 +29,7 @@ export const virtualUpstreams = readOperation({
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
-    const settings = settingsIn(tx)
+    const settings = upstreamSettingsLookup(tx)
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const { service: Service, port: Port, datacenter: Datacenter } = parseUpstreamId(id, datacenter)
       const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
@@ -51,7 +51,7 @@ export const virtualUpstreams = readOperation({
  * Returns a function that looks up how downstream services must dial a service, according to service-defaults and
  * proxy-defaults.
  */
-function settingsIn(
+function upstreamSettingsLookup(
   tx: ReadTx,
 ): (
   service: string,

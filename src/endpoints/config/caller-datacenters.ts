@@ -2,7 +2,7 @@
  * Rejects intentions that specify a source datacenter while some servers in the federation do not support that field.
  *
  * Consul and earlier Hanse versions receive such an intention as a deny for the source service in all datacenters
- * (`withoutDatacenters` in codec/). That is safe but not what the operator specified, so new intentions of this kind
+ * (`downgradeDatacenterIntentions` in codec/). That is safe but not what the operator specified, so new intentions of this kind
  * are rejected while such servers exist. An intention written before those servers joined remains, and can be changed
  * or deleted.
  */
@@ -24,7 +24,7 @@ function rejectIfUnsupported(callers: string, { unaware, unheard }: SourceDatace
 const describeSource = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
 
 /** Returns the intention sources in the entry that specify a source datacenter. */
-function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, string> {
+function sourcesWithDatacenter(entry: ServiceIntentions | undefined): ReadonlyMap<string, string> {
   const sources = (entry?.Sources ?? []).filter((source) => source !== null)
   const named = sources.filter(({ Datacenter }) => Datacenter !== '')
   return new Map(
@@ -48,8 +48,8 @@ export function requireEnforceableIntentions(
   entry: ConfigEntry,
 ): void {
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
-  const known = callersIn(before?.Kind === 'service-intentions' ? before : undefined)
-  const added = [...callersIn(entry)].find(([key]) => !known.has(key))
+  const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
+  const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
   if (added === undefined) return
   rejectIfUnsupported(added[1], callerDatacenters(tx.federationStates.all().map(({ Datacenter }) => Datacenter)))
 }
@@ -72,7 +72,7 @@ export function requirePrimarySupport(
 }
 
 const entryCallers = (entry: ConfigEntry): string | undefined =>
-  entry.Kind === 'service-intentions' ? [...callersIn(entry).values()][0] : undefined
+  entry.Kind === 'service-intentions' ? [...sourcesWithDatacenter(entry).values()][0] : undefined
 
 const intentionCallers = ({ SourceName, SourceDatacenter }: Intention): string | undefined =>
   SourceDatacenter === '' ? undefined : describeSource(SourceName, SourceDatacenter)

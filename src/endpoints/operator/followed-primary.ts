@@ -18,10 +18,10 @@ import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { fetchKeptCopies, linkToCopies, prepareCopyRefresh } from './kept-copies.ts'
-import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
-import { losesDenial } from './lost-denials.ts'
-import { migrateOwnData, primaryCaller } from './migrate-own-data.ts'
+import { fetchMigratedAclObjects, prepareMigratedAclRefresh, relinkToMigratedAclObjects } from './kept-copies.ts'
+import { hasMigratedAclObjects, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
+import { createLosesDenyRuleTest } from './lost-denials.ts'
+import { createPrimaryRpcClient, migrateOwnData } from './migrate-own-data.ts'
 import { ownData } from './own-data.ts'
 
 /** Maximum tokens listed in one log line. */
@@ -61,12 +61,12 @@ export const followPrimary = writeOperation({
         // tokens may link to those copies now or shortly. If the previous primary came back, replication from it would
         // delete the copies. So clear the previous primary's identity: replicating from that primary then also requires
         // an operator's decision.
-        tx.putFollowedPrimary({ ...before, ...(hasKeptCopies(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
+        tx.putFollowedPrimary({ ...before, ...(hasMigratedAclObjects(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
     // Verify that the responding primary is still the one that the operator chose, because the primary may have been
     // replaced again unnoticed. Do not write to a different primary, or treat the objects that it lacks as deleted.
     const requireOffered = async () => {
-      const found = primaryFingerprintOf(await primaryCaller(context, '')(roots, DCSpecificRequest.of()))
+      const found = primaryFingerprintOf(await createPrimaryRpcClient(context, '')(roots, DCSpecificRequest.of()))
       if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
     }
     // Catch up with the store, because another server may have just run follow-primary or created a token.
@@ -90,13 +90,17 @@ export const followPrimary = writeOperation({
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
     copies ??= CopiedAclIds.of()
-    const there = await fetchKeptCopies(context, copies, primaryToken).catch(refused)
+    const there = await fetchMigratedAclObjects(context, copies, primaryToken).catch(refused)
     if (needsPrimary) await requireOffered()
-    const renew = state.read((tx) => prepareCopyRefresh(tx, copies, there)).value
-    const { decided, deleted } = await linkToCopies(state, {
+    const renew = state.read((tx) => prepareMigratedAclRefresh(tx, copies, there)).value
+    const { decided, deleted } = await relinkToMigratedAclObjects(state, {
       datacenter: context.datacenter,
       copies,
-      losesDenial: losesDenial(context, new Map(Object.entries({ ...copies.Policies, ...copies.Roles })), there),
+      losesDenial: createLosesDenyRuleTest(
+        context,
+        new Map(Object.entries({ ...copies.Policies, ...copies.Roles })),
+        there,
+      ),
       check: offered,
       decide(tx) {
         const before = offered(tx)

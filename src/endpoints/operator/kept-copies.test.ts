@@ -8,8 +8,8 @@ import { ACLPolicy, ACLToken, CopiedAclIds, FollowedPrimary } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { federation } from '../testing/datacenters-fixture.ts'
-import { linkToCopies } from './kept-copies.ts'
-import { losesDenial } from './lost-denials.ts'
+import { relinkToMigratedAclObjects } from './kept-copies.ts'
+import { createLosesDenyRuleTest } from './lost-denials.ts'
 
 const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')
 const TOKENS = 20
@@ -36,10 +36,14 @@ test('tokens are linked to more policies than one transaction can read', async (
   const there = { policies: new Map(policies.map((policy) => [policy.ID, policy])), roles: new Map() }
   const acl = { ...one.of('dc1').endpoints.acl, enabled: true }
   try {
-    const { deleted } = await linkToCopies(state, {
+    const { deleted } = await relinkToMigratedAclObjects(state, {
       datacenter: 'dc1',
       copies,
-      losesDenial: losesDenial({ acl, datacenter: 'dc1' }, new Map(Object.entries(copies.Policies ?? {})), there),
+      losesDenial: createLosesDenyRuleTest(
+        { acl, datacenter: 'dc1' },
+        new Map(Object.entries(copies.Policies ?? {})),
+        there,
+      ),
       check: () => {},
       decide: () => ({}),
     })
@@ -66,7 +70,7 @@ test('a token that another server commits just before the decision is linked, to
     const made = other.write((tx) =>
       tx.putAclToken(ACLToken.of({ AccessorID: id(3), SecretID: id(3), Local: true, Policies })),
     )
-    await linkToCopies(state, {
+    await relinkToMigratedAclObjects(state, {
       datacenter: 'dc2',
       copies: CopiedAclIds.of({ Policies: { [id(1)]: id(2) } }),
       losesDenial: () => false,

@@ -13,9 +13,9 @@ import { roleBatchRead } from '../acl/roles.ts'
 import type { CallState } from '../acl-preconditions.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
-import { hasKeptCopies } from './known-primary.ts'
-import { type PrimaryAclObjects, relinked } from './lost-denials.ts'
-import { primaryCaller } from './migrate-own-data.ts'
+import { hasMigratedAclObjects } from './known-primary.ts'
+import { type PrimaryAclObjects, relinkedToCopies } from './lost-denials.ts'
+import { createPrimaryRpcClient } from './migrate-own-data.ts'
 
 /** Tokens relinked per transaction. The batch is small because token descriptions can be long. */
 const TOKENS_PER_COMMIT = 8
@@ -31,7 +31,7 @@ const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
  * @returns the primary's version of every policy and role that local tokens link to; undefined if neither the
  *   operator's token nor the replication token may read them
  */
-export async function fetchKeptCopies(
+export async function fetchMigratedAclObjects(
   context: CallContext,
   copies: CopiedAclIds,
   Token: string,
@@ -47,19 +47,19 @@ export async function fetchKeptCopies(
       denial ??= error
     }
   }
-  if (hasKeptCopies(copies)) throw denial
+  if (hasMigratedAclObjects(copies)) throw denial
   return undefined
 }
 
 /** Treats a primary with ACLs disabled as having no policies. @throws any other error */
 function emptyIfAclsDisabled(error: unknown, copies: CopiedAclIds): PrimaryAclObjects {
-  if (hasKeptCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
+  if (hasMigratedAclObjects(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
   return { policies: new Map(), roles: new Map() }
 }
 
 async function fetchCopiesWith(Token: string, context: CallContext, copies: CopiedAclIds): Promise<PrimaryAclObjects> {
   const { state, acl } = context
-  const callPrimary = primaryCaller(context, Token)
+  const callPrimary = createPrimaryRpcClient(context, Token)
   // Logins keep creating tokens in the meantime, and those may link to any policy or role.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
@@ -106,12 +106,12 @@ async function fetchCopiesWith(Token: string, context: CallContext, copies: Copi
 
 /**
  * Returns a function that updates the local copies of migrated policies and roles to the primary's version.
- * `fetchKeptCopies()` skips the copies that tokens link to, so those may be out of date.
+ * `fetchMigratedAclObjects()` skips the copies that tokens link to, so those may be out of date.
  *
  * The function must run in the transaction that switches to the new primary. By then, every token that would lose a
  * deny rule through the update has been deleted, and tokens created afterwards get the updated copies.
  */
-export function prepareCopyRefresh(
+export function prepareMigratedAclRefresh(
   tx: ReadTx,
   copies: CopiedAclIds,
   primaryObjects: PrimaryAclObjects | undefined,
@@ -148,7 +148,7 @@ function idsInUse(tx: ReadTx, roleCopies: ReadonlySet<string>): ReadonlySet<stri
 }
 
 /** Options for relinking tokens as part of the decision to follow a primary. */
-interface Decision<T> {
+interface RelinkOptions<T> {
   readonly datacenter: string
   readonly copies: CopiedAclIds
   /** Returns whether a token would lose a deny rule with its new links, in which case it is deleted. */
@@ -166,17 +166,17 @@ interface Decision<T> {
  * @returns the result of `decide`, and the accessor IDs of the tokens that were deleted because they would lose a deny
  *   rule
  */
-export async function linkToCopies<T extends object>(
+export async function relinkToMigratedAclObjects<T extends object>(
   state: CallState,
-  { datacenter, copies, losesDenial, check, decide }: Decision<T>,
+  { datacenter, copies, losesDenial, check, decide }: RelinkOptions<T>,
 ): Promise<{ readonly decided: T; readonly deleted: readonly string[] }> {
   const policies = new Map(Object.entries(copies.Policies ?? {}))
   const roles = new Map(Object.entries(copies.Roles ?? {}))
   const isOld = ({ Policies }: Pick<ACLToken, 'Policies'>) => Policies?.some(({ ID }) => policies.has(ID)) === true
   const linked = (token: ACLToken) => ({
     ...token,
-    Policies: relinked(token.Policies, policies),
-    Roles: relinked(token.Roles, roles),
+    Policies: relinkedToCopies(token.Policies, policies),
+    Roles: relinkedToCopies(token.Roles, roles),
   })
   const old = (tx: ReadTx) =>
     tx.aclTokens

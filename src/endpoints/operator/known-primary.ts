@@ -52,7 +52,7 @@ export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boole
 export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
 /** Returns whether `follow-primary -keep` has copied any local policy or role to the primary. */
-export function hasKeptCopies(copies: CopiedAclIds | null): boolean {
+export function hasMigratedAclObjects(copies: CopiedAclIds | null): boolean {
   return Object.keys({ ...copies?.Policies, ...copies?.Roles }).length > 0
 }
 
@@ -60,7 +60,7 @@ export function hasKeptCopies(copies: CopiedAclIds | null): boolean {
  * Returns whether any policy or role is stored next to its copy from the primary. That is the case between
  * `follow-primary -keep` and the first replication round.
  */
-export function coexistsWithCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
+export function hasOriginalAndMigratedAclObjects(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
   return (
     Object.entries(Copies?.Policies ?? {}).some((ids) => ids.every((id) => tx.aclPolicies.get(id))) ||
     Object.entries(Copies?.Roles ?? {}).some((ids) => ids.every((id) => tx.aclRoles.get(id)))
@@ -71,7 +71,7 @@ export function coexistsWithCopies(tx: ReadTx, { Copies }: FollowedPrimary): boo
  * Returns whether the responding primary is the one previously replicated from. @param known - the stored record of
  * that primary
  */
-export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
+export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
@@ -113,7 +113,7 @@ export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | 
  */
 export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryRoots): boolean {
   const known = knownPrimary(tx, datacenter)
-  if (known !== undefined && wasReplicated(known)) return isReplicatedPrimary(tx, known, roots)
+  if (known !== undefined && wasReplicated(known)) return isSamePrimaryAsBefore(tx, known, roots)
   return describeDataAtRisk(tx, datacenter, clusterIdOf(roots)) === ''
 }
 

@@ -22,7 +22,10 @@ export interface PrimaryAclObjects {
 }
 
 /** Replaces each link to a migrated policy or role with a link to that object's copy from the primary. */
-export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string, string>): ACLToken['Policies'] {
+export function relinkedToCopies(
+  links: ACLToken['Policies'],
+  copies: ReadonlyMap<string, string>,
+): ACLToken['Policies'] {
   return links?.map((link) => ({ ...link, ID: copies.get(link.ID) ?? link.ID })) ?? null
 }
 
@@ -33,7 +36,7 @@ export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string
  * @param primaryObjects - the primary's version of every object that tokens link to; undefined if they cannot be read, in which
  *   case any of them may exist there
  */
-export function losesDenial(
+export function createLosesDenyRuleTest(
   { acl, datacenter }: Pick<CallContext, 'acl' | 'datacenter'>,
   copies: ReadonlyMap<string, string>,
   primaryObjects: PrimaryAclObjects | undefined,
@@ -61,7 +64,11 @@ export function losesDenial(
       policy: (id) => (ofCopies.has(id) ? primaryObjects?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? primaryObjects?.roles.get(id) : undefined) ?? here.role(id),
     }
-    const linked = { ...token, Policies: relinked(token.Policies, copies), Roles: relinked(token.Roles, copies) }
+    const linked = {
+      ...token,
+      Policies: relinkedToCopies(token.Policies, copies),
+      Roles: relinkedToCopies(token.Roles, copies),
+    }
     const after = rulesOf(token, inPrimary)
     const isLost = (kept: ReadonlySet<string>) => {
       const lost = [...before].filter((rules) => !kept.has(rules))

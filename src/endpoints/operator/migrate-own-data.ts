@@ -74,7 +74,7 @@ export interface MigrationResult {
  */
 export async function migrateOwnData(context: CallContext, own: OwnData, Token: string): Promise<MigrationResult> {
   const { datacenter } = context
-  const callPrimary = primaryCaller(context, Token)
+  const callPrimary = createPrimaryRpcClient(context, Token)
   const conflicts = await migrateEntries(callPrimary, own.entries)
   const links = { policies: new Map<string, string>(), roles: new Map<string, string>() }
   const rules = context.state.read((tx) => tx.aclBindingRules.all()).value
@@ -104,7 +104,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
   const joiningPolicies = idsOf([...joining, ...own.roles].map(({ Policies }) => Policies))
   const joiningRoles = idsOf(joining.map(({ Roles }) => Roles))
 
-  const ownPolicies = [...own.policies, ...copiesOfBuiltin(own, datacenter)]
+  const ownPolicies = [...own.policies, ...scopedBuiltinPolicies(own, datacenter)]
   const policies = indexObjects(
     isNeeded('policy', ownPolicies) ? (await callPrimary(policyList, ACLPolicyListRequest.of())).Policies : [],
   )
@@ -174,7 +174,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     ...gained.policies.map(({ Name }) => `policy "${Name}"`),
     ...gained.roles.map(({ Name }) => `role "${Name}"`),
   )
-  const copies = { Policies: replacing(links.policies, policies), Roles: replacing(links.roles, roles) }
+  const copies = { Policies: replacementIds(links.policies, policies), Roles: replacementIds(links.roles, roles) }
   return { copies, conflicts }
 }
 
@@ -206,7 +206,7 @@ function canExpandTo(bindName: string, name: string): boolean {
 }
 
 /** Returns a function that calls the primary with the operator's token. */
-export function primaryCaller(
+export function createPrimaryRpcClient(
   { callRemote: callPrimary, primaryDatacenter: datacenter }: CallContext,
   Token: string,
 ): CallPrimary {
@@ -252,7 +252,7 @@ function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
  * Returns a datacenter-scoped equivalent of each built-in policy that the roles and tokens link to. The built-in
  * policies themselves apply in every datacenter.
  */
-function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
+function scopedBuiltinPolicies({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
   const linked = new Set([...roles, ...tokens].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
   return builtinPolicies
     .filter(({ ID }) => linked.has(ID))
@@ -263,7 +263,7 @@ function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readon
  * Maps the ID of each local policy or role to the ID of the copy that replaces it. Objects that are built in or have
  * the same ID in the primary survive replication and are excluded.
  */
-function replacing(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
+function replacementIds(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
   return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
 }
 

@@ -6,7 +6,7 @@
 import type { Duplex } from 'node:stream'
 import { type Logger, messageOf } from '#base'
 import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
-import { dropRest, readHeader, writeWithHeader } from '#net'
+import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
 import { endpointError } from '../errors.ts'
 import type { SavedSnapshot } from './snapshot-call.ts'
 import type { Snapshots } from './snapshots.ts'
@@ -43,6 +43,6 @@ async function respond(
     error = messageOf(thrown)
   }
   const reply = SnapshotResponse.of({ Error: error, Index: saved?.index ?? 0, KnownLeader: true })
-  dropRest(stream)
+  discardRemainingInput(stream)
   await writeWithHeader(stream, encode(SnapshotResponse, reply), saved?.archive)
 }

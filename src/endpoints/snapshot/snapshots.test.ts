@@ -10,7 +10,7 @@ import { gunzipSync } from 'node:zlib'
 import { globalManagementPolicy } from '#acl'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, DirEntry, decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
-import { dropRest, readHeader, writeWithHeader } from '#net'
+import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
 import { encodeRecords, metaOf, readArchive, type SnapshotMeta, type SnapshotRecord, writeArchive } from '#snapshot'
 import { eventually } from '../../../test/support/eventually.ts'
 import { seedAcls } from '../acl/bootstrap.ts'
@@ -159,7 +159,7 @@ test('a snapshot client keeps its half of the stream open until the response arr
   )
   const { header } = await readHeader(theirs)
   assert.equal(decode(SnapshotRequest, header).Op, SNAPSHOT_OP.save)
-  dropRest(theirs)
+  discardRemainingInput(theirs)
   const answer = encode(SnapshotResponse, SnapshotResponse.of({ Index: 7 }))
   const answering = writeWithHeader(theirs, answer, Readable.from([Buffer.from('x')]))
   const { index, archive } = await asked

@@ -21,7 +21,7 @@ import {
   snapshotError,
   writeArchive,
 } from '#snapshot'
-import { RecordCheck, STATE_SCHEMA_VERSION, type State } from '#state'
+import { RestoredRecordValidator, STATE_SCHEMA_VERSION, type State } from '#state'
 import type { AclPermissions } from '../permissions.ts'
 import type { Router } from '../ports.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
@@ -125,7 +125,7 @@ export class Snapshots {
 
   async #spoolAndVerify({ spool }: SnapshotRun, archive: AsyncIterable<Uint8Array>): Promise<SnapshotMeta> {
     const { datacenter, clock } = this.#dependencies
-    const check = new RecordCheck()
+    const check = new RestoredRecordValidator()
     const gaveUp = Promise.withResolvers<never>()
     const reading = readArchive(
       withIdleTimeout(clock, archive, () => gaveUp.reject(idle('sender'))),
@@ -178,7 +178,7 @@ export class Snapshots {
 const tooLarge = () => snapshotError('SNAPSHOT_TOO_LARGE', { what: 'the datacenter', limitBytes: MAX_STATE_BYTES })
 const idle = (who: string) => snapshotError('SNAPSHOT_DAMAGED', { reason: `its ${who} stalled for too long` })
 
-function checkRecord(check: RecordCheck, record: SnapshotRecord): void {
+function checkRecord(check: RestoredRecordValidator, record: SnapshotRecord): void {
   try {
     check.check(record)
   } catch (error) {

@@ -21,7 +21,7 @@ import {
 import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
 import { servicesInMesh } from '#endpoints'
 import type { ReadTx, State, Watch, WriteTx } from '#state'
-import { LastingFailure } from '../replication/lasting-failure.ts'
+import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
 import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
 
@@ -113,7 +113,7 @@ export class FederationStateAntiEntropy {
     const { state, clock, log, apply, servers } = this.#dependencies
     const { signal } = this.#stop
     const backoff = new Backoff(RETRY, this.#dependencies)
-    const failure = new LastingFailure(clock)
+    const failure = new PersistentFailureTracker(clock)
     while (!signal.aborted) {
       const { value, watch } = state.read((tx) => ({
         ours: catalogGateways(tx),

@@ -18,7 +18,7 @@ export const MAX_RECORDS = 4_096
 export const GATEWAY_FAILURE_TTL_MS = 60_000
 
 /** The reachability state of one datacenter. */
-export interface DatacenterPath {
+export interface DatacenterReachability {
   /** When the datacenter last responded, on the monotonic clock; undefined if it never has. */
   readonly lastSuccessMs: number | undefined
   readonly lastFailureMs: number | undefined
@@ -61,7 +61,7 @@ export function isConnectFailure(error: unknown): boolean {
 /** Records whether each datacenter is reachable, and notifies listeners of changes. */
 export class Reachability {
   readonly #clock: Clock
-  readonly #paths = new Map<string, DatacenterPath>()
+  readonly #paths = new Map<string, DatacenterReachability>()
   /**
    * Errors of gateways that were themselves unreachable, by "host:port". An entry is removed once the gateway responds.
    */
@@ -80,7 +80,7 @@ export class Reachability {
     return () => this.#listeners.delete(listener)
   }
 
-  path(datacenter: string): DatacenterPath | undefined {
+  path(datacenter: string): DatacenterReachability | undefined {
     return this.#paths.get(datacenter)
   }
 

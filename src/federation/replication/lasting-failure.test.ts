@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { LastingFailure, WARN_AFTER_MS } from './lasting-failure.ts'
+import { PersistentFailureTracker, WARN_AFTER_MS } from './lasting-failure.ts'
 
-test('LastingFailure warns once when a failure persists, and again only after a success', () => {
+test('PersistentFailureTracker warns once when a failure persists, and again only after a success', () => {
   const clock = new ManualClock()
-  const failure = new LastingFailure(clock)
+  const failure = new PersistentFailureTracker(clock)
   const after = (ms: number) => {
     clock.advance(ms)
     return failure.failed()

@@ -7,7 +7,7 @@ import type { Clock } from '#base'
 /** How long attempts may fail without a warning. */
 export const WARN_AFTER_MS = 10_000
 
-export class LastingFailure {
+export class PersistentFailureTracker {
   readonly #clock: Pick<Clock, 'nowMs'>
   /** Time of the first failure since the last success, on the monotonic clock. */
   #sinceMs: number | undefined

@@ -19,11 +19,11 @@
 import { type Clock, type Logger, messageOf } from '#base'
 import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
 import {
-  coexistsWithCopies,
   connectCa,
   describeDataAtRisk,
   type Endpoints,
-  isReplicatedPrimary,
+  hasOriginalAndMigratedAclObjects,
+  isSamePrimaryAsBefore,
   knownPrimary,
   matchesPrimary,
   NO_REPLICATED_PRIMARY,
@@ -85,7 +85,7 @@ export class PrimaryIdentity {
       // concurrently.
       return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots)
     }
-    const isCopied = state.read((tx) => isReplicatedPrimary(tx, known, roots)).value
+    const isCopied = state.read((tx) => isSamePrimaryAsBefore(tx, known, roots)).value
     // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
     // responding primary is that one: the primary awaiting acceptance if there is one, otherwise the primary being
     // replicated.
@@ -94,7 +94,11 @@ export class PrimaryIdentity {
         ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
         : !isCopied && matchesPrimary(found, known.Offered, known.OfferedDataOrigin)
     // An operator cannot accept a primary that has no cluster ID.
-    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => coexistsWithCopies(tx, known)).value) {
+    if (
+      !hasGotCopies &&
+      found.ClusterID !== '' &&
+      state.read((tx) => hasOriginalAndMigratedAclObjects(tx, known)).value
+    ) {
       await this.#write({ ...NO_REPLICATED_PRIMARY, ...this.#offerOf(found) }, known)
       return this.check(roots)
     }

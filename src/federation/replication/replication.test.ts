@@ -4,7 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger } from '#base'
-import { RETRY, type ReplicatedRecord, type ReplicatedType, Replicator, ROUND_INTERVAL_MS } from './replication.ts'
+import {
+  REPLICATION_BACKOFF,
+  type ReplicatedRecord,
+  type ReplicatedType,
+  Replicator,
+  ROUND_INTERVAL_MS,
+} from './replication.ts'
 
 interface Thing extends ReplicatedRecord {
   readonly name: string
@@ -119,7 +125,7 @@ test('a replicator compares everything after a failure', async () => {
   })
   fixture.take()
   assert.equal(fixture.replicator.status.lastError, 'No path to datacenter')
-  fixture.clock.advance(RETRY.minMs)
+  fixture.clock.advance(REPLICATION_BACKOFF.minMs)
   await fixture.answer(() => ({ index: 51, items: ['a'] }))
   assert.deepEqual(fixture.take(), ['list above 0', 'compare from 0', 'worked'])
   fixture.replicator.stop()
@@ -146,7 +152,7 @@ test('an unchanged index from a server that is partitioned from its store counts
   await fixture.answer(() => ({ index: 50, items: ['a'], cutOff: true }))
   assert.match(fixture.replicator.status.lastError, /lost its connection to the store/)
   assert.equal(fixture.replicator.status.failingSinceWallMs, fixture.clock.wallMs())
-  fixture.clock.advance(RETRY.minMs)
+  fixture.clock.advance(REPLICATION_BACKOFF.minMs)
   await fixture.answer(() => ({ index: 51, items: ['b'] }))
   assert.deepEqual(fixture.copy, ['b'])
   assert.equal(fixture.replicator.status.failingSinceWallMs, undefined)

@@ -24,7 +24,7 @@ import {
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import { LastingFailure } from './lasting-failure.ts'
+import { PersistentFailureTracker } from './lasting-failure.ts'
 import type { ReplicationTerm } from './replication-term.ts'
 
 export interface ReplicationDiff<T> {
@@ -113,7 +113,7 @@ export const ROUND_INTERVAL_MS = 200
  * The retry backoff for replication. It is short, because replicas are stale until the next attempt. Replication
  * resumes within seconds after the primary recovers.
  */
-export const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
+export const REPLICATION_BACKOFF: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Maximum number of unreadable records listed by name; the rest are only counted. */
 const MAX_LISTED_UNREADABLE = 8
 /** Maximum number of replicateNow() calls that wait for one round; further calls return immediately. */
@@ -226,8 +226,8 @@ export class Replicator<T extends ReplicatedRecord> {
     const { clock, log, metrics, onRound } = this.#dependencies
     const { signal } = this.#stop
     let lastIndex = 0
-    const backoff = new Backoff(RETRY, this.#dependencies)
-    const failure = new LastingFailure(clock)
+    const backoff = new Backoff(REPLICATION_BACKOFF, this.#dependencies)
+    const failure = new PersistentFailureTracker(clock)
     while (!signal.aborted) {
       this.#resync = new AbortController()
       const resyncSignal = this.#resync.signal

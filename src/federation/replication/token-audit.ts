@@ -186,7 +186,9 @@ export class TokenAudit {
       })
       await writeReplicas(state, deletions, BATCH_SIZE, round)
       for (const { AccessorID: accessor } of revoked) {
-        log.info('ACL replication is failing, so the token audit deleted a token that the primary revoked', { accessor })
+        log.info('ACL replication is failing, so the token audit deleted a token that the primary revoked', {
+          accessor,
+        })
       }
     }
     if (failures.length > 0) throw failures[0]

@@ -8,7 +8,7 @@ import { parseGossipKey } from '#gossip'
 import type { FederationSecret } from './secret.ts'
 
 /** A problem with one field of a federation secret. Never contains the field's value. */
-export interface SecretFlaw {
+export interface FederationSecretProblem {
   readonly key: string
   readonly reason: string
 }
@@ -18,8 +18,11 @@ export interface SecretFlaw {
  *
  * @param nowMs - the time at which the CA certificate must be valid
  */
-export function secretFlaws(secret: FederationSecret, nowMs: number): readonly SecretFlaw[] {
-  const flaws: SecretFlaw[] = []
+export function findFederationSecretProblems(
+  secret: FederationSecret,
+  nowMs: number,
+): readonly FederationSecretProblem[] {
+  const flaws: FederationSecretProblem[] = []
   const flaw = (key: string, reason: string | undefined) => {
     if (reason !== undefined) flaws.push({ key, reason })
   }

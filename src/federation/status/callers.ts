@@ -10,7 +10,7 @@ import type { FederationProblem } from './status.ts'
 const MAX_NAMED = 8
 
 /** @param unaware - the servers that do not support such intentions */
-export function callerProblems(
+export function scopedIntentionProblems(
   state: Pick<State, 'read'>,
   unaware: readonly Pick<ServerMember, 'node' | 'datacenter'>[],
 ): readonly FederationProblem[] {

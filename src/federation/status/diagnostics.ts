@@ -6,11 +6,11 @@ import { type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
 import { type GossipPool, MISMATCH_INTERVAL_MS, type MismatchEvent } from '#gossip'
 import type { Gateway, GatewayLocator } from '../gateways/gateway-locator.ts'
-import type { DatacenterPath, Reachability } from '../gateways/reachability.ts'
+import type { DatacenterReachability, Reachability } from '../gateways/reachability.ts'
 import { ReplicationProblems, type ReplicationProblemsDependencies } from '../replication/replication-problems.ts'
 import type { WanRouter } from '../wan/router.ts'
-import { asServer, serversWithoutCallerDatacenters } from '../wan/servers.ts'
-import { callerProblems } from './callers.ts'
+import { asServer, serversWithoutScopedIntentions } from '../wan/servers.ts'
+import { scopedIntentionProblems } from './callers.ts'
 import { certificateProblems, certificateStatus } from './certificates.ts'
 import {
   type DiagnosisContext,
@@ -121,7 +121,7 @@ export class Diagnostics {
       Problems: [
         ...this.#generalProblems(),
         ...sidecarProblems(this.#dependencies.state),
-        ...callerProblems(this.#dependencies.state, serversWithoutCallerDatacenters(wan?.members() ?? [])),
+        ...scopedIntentionProblems(this.#dependencies.state, serversWithoutScopedIntentions(wan?.members() ?? [])),
         ...certificateProblems(certificates, this.#options),
       ],
     }
@@ -251,7 +251,7 @@ export class Diagnostics {
     }
   }
 
-  #failure(name: string, { lastErrorCode, lastError, lastGateway }: DatacenterPath): FederationProblem {
+  #failure(name: string, { lastErrorCode, lastError, lastGateway }: DatacenterReachability): FederationProblem {
     const { locator, reachability } = this.#dependencies
     const isAt = ({ host, port }: Gateway) => formatHostPort(host, port) === lastGateway
     const through = locator.local().some(isAt) && !locator.of(name).some(isAt) && !reachability.gateway(lastGateway)

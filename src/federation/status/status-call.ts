@@ -33,7 +33,7 @@ export function statusOperation(node: string, status: () => Promise<FederationSt
  *
  * @throws HanseError with the given code
  */
-export function requireHanse(
+export function requireHanseServers(
   datacenter: string,
   servers: readonly { readonly isHanse: boolean }[],
   code: 'STATUS_OF_CONSUL' | 'PROXIES_OF_CONSUL',

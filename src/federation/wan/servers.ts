@@ -167,7 +167,7 @@ export function asServer(member: Member): ServerMember | undefined {
  * Lists the servers that do not support datacenter-scoped intention sources. Failed servers are included, since they
  * may recover.
  */
-export function serversWithoutCallerDatacenters(members: readonly Member[]): readonly ServerMember[] {
+export function serversWithoutScopedIntentions(members: readonly Member[]): readonly ServerMember[] {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
   )

@@ -10,7 +10,7 @@
  */
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause, type Random } from '#base'
 import type { GossipPool } from '#gossip'
-import { LastingFailure } from '../replication/lasting-failure.ts'
+import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
 
 /**
  * The retry backoff for joining. It starts short, because a mesh gateway may be starting at the same time as this
@@ -71,7 +71,7 @@ export class WanJoin {
     const { wan, log, joined, clock } = this.#dependencies
     const { signal } = this.#stop
     const backoff = new Backoff(RETRY, this.#dependencies)
-    const failure = new LastingFailure(clock)
+    const failure = new PersistentFailureTracker(clock)
     while (!signal.aborted) {
       if (joined() && !this.#forceJoin) {
         backoff.reset()

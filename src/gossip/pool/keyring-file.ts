@@ -22,7 +22,7 @@ export function keyringPathIn(dataDir: string, pool: PoolName): string {
  *
  * @throws HanseError GOSSIP_KEYRING_FILE, GOSSIP_KEY, and file system errors
  */
-export async function hasOtherGossipKeys(dataDir: string, keyBase64: string): Promise<boolean> {
+export async function storedKeyringLacksKey(dataDir: string, keyBase64: string): Promise<boolean> {
   const key = parseGossipKey(keyBase64)
   for (const pool of ['lan', 'wan'] as const) {
     const path = keyringPathIn(dataDir, pool)

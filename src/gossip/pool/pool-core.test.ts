@@ -22,9 +22,9 @@ import {
   Dead,
   encodeMessage,
   IndirectPing,
+  LOCAL_PROTOCOL_VERSIONS,
   MESSAGE,
   NackResp,
-  OUR_VERSIONS,
   Ping,
   type PushNodeState,
   Suspect,
@@ -73,7 +73,7 @@ const ofType = (effects: readonly Effect[], type: number) => sent(effects).filte
 
 function aliveMessage(name: string, address: string, incarnation = 1, meta = encodeTags(tagsOf(name))): Buffer {
   const Addr = ipToBytes(address) ?? null
-  const message = { Incarnation: incarnation, Node: name, Addr, Port: 8301, Meta: meta, Vsn: OUR_VERSIONS }
+  const message = { Incarnation: incarnation, Node: name, Addr, Port: 8301, Meta: meta, Vsn: LOCAL_PROTOCOL_VERSIONS }
   return encodeMessage(MESSAGE.alive, Alive, message)
 }
 
@@ -172,7 +172,7 @@ function pushPull(nodes: readonly PushNodeState[], join: boolean, userState: Buf
 
 function entry(Name: string, address: string, State: number, Incarnation = 1): PushNodeState {
   const Addr = ipToBytes(address) ?? null
-  return { Name, Addr, Port: 8301, Meta: encodeTags(tagsOf(Name)), Incarnation, State, Vsn: OUR_VERSIONS }
+  return { Name, Addr, Port: 8301, Meta: encodeTags(tagsOf(Name)), Incarnation, State, Vsn: LOCAL_PROTOCOL_VERSIONS }
 }
 
 test('a push/pull turns remotely dead nodes into suspects, and applies leaves directly', () => {

@@ -15,7 +15,7 @@ import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
 import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
-import { PROBLEM_TEXT, packetProblem } from '../wire/encryption-problem.ts'
+import { ENCRYPTION_MISMATCH_MESSAGES, packetProblem } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
 import type { StreamProblem } from '../wire/stream.ts'
 import type { Destination, Effect, Input } from './effects.ts'
@@ -148,7 +148,7 @@ export class PoolCore {
 
   #reportProblem(kind: StreamProblem | undefined, address: string | undefined, node?: string): void {
     if (kind === undefined) return
-    this.#serf.mismatches.report({ kind, node: node || undefined, address, detail: PROBLEM_TEXT[kind] })
+    this.#serf.mismatches.report({ kind, node: node || undefined, address, detail: ENCRYPTION_MISMATCH_MESSAGES[kind] })
   }
 
   // Requests.

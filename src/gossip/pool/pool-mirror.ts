@@ -15,8 +15,8 @@ import type {
 import { type Coordinate, originCoordinate } from '../serf/coordinates.ts'
 import type { KeyOperation } from '../serf/key-queries.ts'
 import {
+  type BoundPoolInfo,
   copyForThread,
-  type PoolFacts,
   type PoolReplies,
   type PoolReply,
   type PoolRequest,
@@ -40,7 +40,7 @@ export class PoolMirror implements GossipPool {
   readonly #listeners = new Set<(event: GossipEvent) => void>()
   #sorted: readonly Member[] | undefined
 
-  constructor(name: PoolName, facts: PoolFacts, call: Call) {
+  constructor(name: PoolName, facts: BoundPoolInfo, call: Call) {
     this.name = name
     this.localName = facts.localName
     this.bindAddress = facts.bindAddress

@@ -13,7 +13,7 @@ import {
   networkOf,
   parseHostPort,
   type Random,
-  SharedBytes,
+  SharedMemoryBudget,
   type Timer,
 } from '#base'
 import type { JoinResult, PoolName } from '../api.ts'
@@ -74,7 +74,7 @@ export class Pool {
   readonly #dependencies: PoolDependencies
   readonly #streams = new Map<number, Duplex>()
   readonly #slots = new FairSlots<Duplex>(MAX_INCOMING_STREAMS)
-  readonly #buffered = new SharedBytes<Duplex>(MAX_INCOMING_BYTES)
+  readonly #buffered = new SharedMemoryBudget<Duplex>(MAX_INCOMING_BYTES)
   #nextStream = 1
   #timer: Timer | undefined
   #timerDueMs = Number.POSITIVE_INFINITY

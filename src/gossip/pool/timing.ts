@@ -50,7 +50,7 @@ const COMMON = {
   recentIntentMs: 5 * 60_000,
 } as const
 
-export const TIMING: Readonly<Record<TimingProfile, GossipTiming>> = {
+export const GOSSIP_TIMING_PROFILES: Readonly<Record<TimingProfile, GossipTiming>> = {
   lan: {
     ...COMMON,
     tcpTimeoutMs: 10_000,
@@ -97,7 +97,7 @@ export const TIMING: Readonly<Record<TimingProfile, GossipTiming>> = {
 /** Returns a timing profile with overrides applied. Undefined overrides are ignored. */
 export function gossipTiming(profile: TimingProfile, overrides: Partial<GossipTiming> = {}): GossipTiming {
   const given = Object.entries(overrides).filter(([, value]) => value !== undefined)
-  return { ...TIMING[profile], ...Object.fromEntries(given) }
+  return { ...GOSSIP_TIMING_PROFILES[profile], ...Object.fromEntries(given) }
 }
 
 const PUSH_PULL_SCALE_THRESHOLD = 32

@@ -14,9 +14,9 @@ import {
   Alive,
   Dead,
   encodeMessage,
+  LOCAL_PROTOCOL_VERSIONS,
   MESSAGE,
   NODE_STATES,
-  OUR_VERSIONS,
   type PushNodeState,
   Suspect,
   VERSION_BYTES,
@@ -45,7 +45,7 @@ export class Membership {
   announce(meta: Buffer): void {
     const { name, address, port } = this.#context
     this.#incarnation++
-    const claim = { name, address, port, meta, versions: OUR_VERSIONS, incarnation: this.#incarnation }
+    const claim = { name, address, port, meta, versions: LOCAL_PROTOCOL_VERSIONS, incarnation: this.#incarnation }
     const me = this.#alive(claim, true)
     if (me) this.#broadcastAlive(me)
   }

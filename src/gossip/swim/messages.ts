@@ -121,5 +121,5 @@ export function decodeMessage<T>(schema: Kind<T>, body: Uint8Array): T {
  * A node's six version bytes: memberlist protocol min, max and current, then Serf protocol min, max and current. These
  * are the values that Consul and Serf agents send.
  */
-export const OUR_VERSIONS: Buffer = Buffer.from([1, 5, 2, 2, 5, 4])
+export const LOCAL_PROTOCOL_VERSIONS: Buffer = Buffer.from([1, 5, 2, 2, 5, 4])
 export const VERSION_BYTES = 6

@@ -7,13 +7,21 @@ import { seededRandom } from '#base'
 import { PoolCore } from '../pool/pool-core.ts'
 import { gossipTiming } from '../pool/timing.ts'
 import { encodeTags } from '../serf/serf-messages.ts'
-import { OUR_VERSIONS, type PushNodeState } from './messages.ts'
+import { LOCAL_PROTOCOL_VERSIONS, type PushNodeState } from './messages.ts'
 
 const TAGS = { dc: 'dc1', role: 'node' }
 
 function member(index: number): PushNodeState {
   const Addr = Buffer.from([10, 0, index >> 8, index & 255])
-  return { Name: `n${index}`, Addr, Port: 8301, Meta: encodeTags(TAGS), Incarnation: 1, State: 0, Vsn: OUR_VERSIONS }
+  return {
+    Name: `n${index}`,
+    Addr,
+    Port: 8301,
+    Meta: encodeTags(TAGS),
+    Incarnation: 1,
+    State: 0,
+    Vsn: LOCAL_PROTOCOL_VERSIONS,
+  }
 }
 
 /** Bytes that a node gossips in the 20 s after it has joined a pool of this size. */

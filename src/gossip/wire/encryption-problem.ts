@@ -4,10 +4,10 @@
 
 import { gossipError } from '../errors.ts'
 import { ENCRYPTION_OVERHEAD_BYTES } from './encryption.ts'
-import { looksPlain, type PacketLayers } from './packet.ts'
+import { looksUnencrypted, type PacketLayers } from './packet.ts'
 import type { StreamProblem } from './stream.ts'
 
-export const PROBLEM_TEXT: Readonly<Record<StreamProblem, string>> = {
+export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<StreamProblem, string>> = {
   'encryption-key': 'The peer encrypts gossip with a different key',
   'encryption-missing-here': 'The peer encrypts gossip, but this node does not',
   'encryption-missing-there': 'This node encrypts gossip, but the peer does not',
@@ -16,10 +16,10 @@ export const PROBLEM_TEXT: Readonly<Record<StreamProblem, string>> = {
 /** Returns the encryption mismatch that an unreadable packet indicates, if any. */
 export function packetProblem(bytes: Buffer, layers: PacketLayers, thrown: unknown): StreamProblem | undefined {
   if (layers.keyring) {
-    if (looksPlain(bytes)) return 'encryption-missing-there'
+    if (looksUnencrypted(bytes)) return 'encryption-missing-there'
     return gossipError.is(thrown, 'GOSSIP_UNDECRYPTABLE') ? 'encryption-key' : undefined
   }
   const encryptedLook =
-    bytes.length >= ENCRYPTION_OVERHEAD_BYTES && (bytes[0] === 0 || bytes[0] === 1) && !looksPlain(bytes)
+    bytes.length >= ENCRYPTION_OVERHEAD_BYTES && (bytes[0] === 0 || bytes[0] === 1) && !looksUnencrypted(bytes)
   return encryptedLook ? 'encryption-missing-here' : undefined
 }

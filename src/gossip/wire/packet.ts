@@ -178,7 +178,7 @@ export function compoundParts(body: Buffer): Buffer[] {
 }
 
 /** Whether undecryptable bytes look like a message that was never encrypted. */
-export function looksPlain(datagram: Buffer): boolean {
+export function looksUnencrypted(datagram: Buffer): boolean {
   const type = datagram[0] ?? 255
   if (type === MESSAGE.hasCrc) {
     return datagram.length > CRC_HEADER_BYTES && crc32(datagram.subarray(CRC_HEADER_BYTES)) === datagram.readUInt32BE(1)

@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  corefileWith,
-  corefileWithout,
+  addServerBlock,
   forwardDomain,
   forwardingProblem,
   isForwarded,
   removeDomainForwarding,
+  removeServerBlock,
 } from './cluster-dns.ts'
 
 const COREFILE = `.:53 {
@@ -22,23 +22,23 @@ const COREFILE = `.:53 {
 `
 const HERE = { domain: 'consul', address: '10.0.0.9' }
 
-test('corefileWith() appends a block once, and replaces it when the address changes', () => {
-  const once = corefileWith(COREFILE, HERE)
+test('addServerBlock() appends a block once, and replaces it when the address changes', () => {
+  const once = addServerBlock(COREFILE, HERE)
   assert.ok(once.startsWith(COREFILE))
   assert.match(once, /^consul:53 \{$[\s\S]*forward \. 10\.0\.0\.9$/m)
-  assert.equal(corefileWith(once, HERE), once)
-  const moved = corefileWith(once, { ...HERE, address: '10.0.0.10' })
+  assert.equal(addServerBlock(once, HERE), once)
+  const moved = addServerBlock(once, { ...HERE, address: '10.0.0.10' })
   assert.equal(moved, once.replace('10.0.0.9', '10.0.0.10'))
-  assert.equal(corefileWithout(moved, 'consul'), COREFILE)
+  assert.equal(removeServerBlock(moved, 'consul'), COREFILE)
 })
 
-test('corefileWith() keeps the blocks of other domains and datacenters', () => {
-  const both = corefileWith(corefileWith(COREFILE, { domain: 'dc1.example', address: '10.0.0.1' }), HERE)
+test('addServerBlock() keeps the blocks of other domains and datacenters', () => {
+  const both = addServerBlock(addServerBlock(COREFILE, { domain: 'dc1.example', address: '10.0.0.1' }), HERE)
   assert.match(both, /forward \. 10\.0\.0\.1$/m)
-  assert.match(corefileWithout(both, 'consul'), /forward \. 10\.0\.0\.1$/m)
+  assert.match(removeServerBlock(both, 'consul'), /forward \. 10\.0\.0\.1$/m)
 })
 
-test('corefileWith() rejects a Corefile that already has an unmanaged block for the domain', () => {
+test('addServerBlock() rejects a Corefile that already has an unmanaged block for the domain', () => {
   for (const line of [
     'consul {',
     'consul:53 {',
@@ -51,15 +51,15 @@ test('corefileWith() rejects a Corefile that already has an unmanaged block for 
     'consul:{$PORT} {',
   ]) {
     const corefile = `${COREFILE}${line}\n    forward . 10.0.0.3\n}\n`
-    assert.throws(() => corefileWith(corefile, HERE), { code: 'DNS_TAKEN' }, line)
+    assert.throws(() => addServerBlock(corefile, HERE), { code: 'DNS_TAKEN' }, line)
   }
-  assert.doesNotThrow(() => corefileWith(`${COREFILE}my.consul {\n    forward . 10.0.0.3\n}\n`, HERE))
+  assert.doesNotThrow(() => addServerBlock(`${COREFILE}my.consul {\n    forward . 10.0.0.3\n}\n`, HERE))
 })
 
 const FOREIGN = 'consul:53 {\n    forward . 10.0.0.8\n}\n'
 const MANAGED = `${COREFILE}import /etc/coredns/custom/*.server\n`
 /** The block that the first release wrote. */
-const EARLIER = corefileWith('', HERE).replace(' verify', '')
+const EARLIER = addServerBlock('', HERE).replace(' verify', '')
 
 type Data = Record<string, string>
 
@@ -87,7 +87,7 @@ function cluster(maps: Record<string, Data>, coreDnsPod?: object) {
 }
 
 test('the block listens on the same address and port as the root zone', () => {
-  const corefile = corefileWith('.:1053 {\n    bind 10.0.0.1 # the node\n}\n', HERE)
+  const corefile = addServerBlock('.:1053 {\n    bind 10.0.0.1 # the node\n}\n', HERE)
   assert.match(corefile, /^consul:1053 \{\n.*\n {4}bind 10\.0\.0\.1\n/m)
 })
 
@@ -149,13 +149,13 @@ test('the block of an earlier release is reported, updated and removed', async (
   const plain = cluster({ coredns: { Corefile: COREFILE + EARLIER } })
   assert.match((await forwardingProblem(HERE, plain))?.text ?? '', /outdated/)
   await forwardDomain(HERE, plain)
-  assert.equal(plain.maps['coredns']?.['Corefile'], corefileWith(COREFILE, HERE))
+  assert.equal(plain.maps['coredns']?.['Corefile'], addServerBlock(COREFILE, HERE))
   // The import was added later. Two blocks for the zone would stop CoreDNS.
   const managed = cluster({ coredns: { Corefile: MANAGED + EARLIER } })
   await forwardDomain(HERE, managed)
   assert.deepEqual(managed.maps, {
     coredns: { Corefile: MANAGED },
-    'coredns-custom': { 'hanse-consul.server': corefileWith('', HERE) },
+    'coredns-custom': { 'hanse-consul.server': addServerBlock('', HERE) },
   })
   const kubeDns = cluster({ 'kube-dns': { stubDomains: '{"consul":["10.0.0.9"]}' } })
   assert.equal(await removeDomainForwarding('consul', kubeDns, HERE.address), true)
@@ -163,9 +163,9 @@ test('the block of an earlier release is reported, updated and removed', async (
 
 test("a user's block between the markers is kept, and one after them does not make the block outdated", () => {
   const mine = 'example.org {\n}\n'
-  assert.equal(corefileWithout(EARLIER.replace('# hanse: end', `${mine}# hanse: end`), 'consul'), mine)
-  const followed = corefileWith(COREFILE, HERE) + mine
-  assert.equal(corefileWith(followed, HERE), followed)
+  assert.equal(removeServerBlock(EARLIER.replace('# hanse: end', `${mine}# hanse: end`), 'consul'), mine)
+  const followed = addServerBlock(COREFILE, HERE) + mine
+  assert.equal(addServerBlock(followed, HERE), followed)
 })
 
 test('a CoreDNS that cannot verify stale answers serves none', async () => {

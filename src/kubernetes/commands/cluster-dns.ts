@@ -10,11 +10,11 @@ import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { corefileWith, corefileWithout, type ForwardedDomain } from './coredns-block.ts'
+import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
 import { argumentsOf, blockFor, matchesFile, parseCorefile, zoneOf } from './corefile.ts'
 import { installedRelease } from './releases.ts'
 
-export { corefileWith, corefileWithout, type ForwardedDomain }
+export { addServerBlock, type ForwardedDomain, removeServerBlock }
 
 const NAMESPACE = 'kube-system'
 const CUSTOM_CONFIG_MAP = 'coredns-custom'
@@ -86,7 +86,7 @@ async function customFileOf(main: File, domain: string, tools: Tools) {
 function withoutBlock(file: File, domain: string): Edit {
   const before = textOf(file)
   if (before === undefined) return { ...file, text: null }
-  const text = corefileWithout(before, domain)
+  const text = removeServerBlock(before, domain)
   return { ...file, text: text === '' && file.configMap === CUSTOM_CONFIG_MAP ? null : text }
 }
 
@@ -132,7 +132,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
     otherBlocks,
     canVerify: containers.every(({ image }) => canVerify(image)),
   }
-  return [removal, { ...target, text: corefileWith(textOf(target) ?? '', forwarded, context) }]
+  return [removal, { ...target, text: addServerBlock(textOf(target) ?? '', forwarded, context) }]
 }
 
 /** @returns undefined if the text is not a JSON object */

@@ -51,7 +51,7 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
 }
 
 /** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
-export function corefileWithout(corefile: string, domain: string): string {
+export function removeServerBlock(corefile: string, domain: string): string {
   const isOurs = ({ keys, start }: ServerBlock) =>
     keys.every((key) => zoneOf(key) === zoneOf(domain)) &&
     corefile.slice(0, start).trimEnd().endsWith(startMarker(domain))
@@ -68,13 +68,13 @@ export function corefileWithout(corefile: string, domain: string): string {
  * Returns the Corefile with a server block that forwards the domain.
  * @throws DNS_TAKEN if another block serves the domain; DNS_UNSAFE
  */
-export function corefileWith(corefile: string, forwarded: ForwardedDomain, context: CoreDnsContext = {}): string {
+export function addServerBlock(corefile: string, forwarded: ForwardedDomain, context: CoreDnsContext = {}): string {
   const { configMap = 'coredns', otherBlocks = [], canVerify = true } = context
   const { domain } = forwarded
   const unsafe = (reason: string) => kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   if (!/^(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(domain) || domain.length > 253)
     throw unsafe('the domain is not a valid DNS name')
-  const others = corefileWithout(corefile, domain)
+  const others = removeServerBlock(corefile, domain)
   const parsed = parseCorefile(others)
   if (parsed === undefined) throw unsafe(`ConfigMap "${configMap}" has missing or unbalanced braces`)
   const blocks = [...parsed.blocks, ...otherBlocks]

@@ -79,7 +79,8 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print(
     `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
   )
-  if (hasOwnKeys(present)) print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
+  if (hasOwnKeys(present))
+    print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
   const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
   const secondarySettings = await install(secondary, options, values, dependencies)
 

@@ -17,7 +17,7 @@ import {
   secretExpectationsOf,
   secretProblems,
 } from '../controller/received-secret.ts'
-import { type ControllerSettings, isSecondary, settingsIn } from '../controller/settings.ts'
+import { type ControllerSettings, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
@@ -138,7 +138,7 @@ export function helmValuesInput({
 function renderedIn(text: string): RenderedChart | undefined {
   const documents: readonly (KubeObject | null)[] = parseAllDocuments(text).map((document) => document.toJS())
   const objects = documents.filter((object) => object !== null)
-  const [settings] = objects.flatMap((object) => settingsIn(object) ?? [])
+  const [settings] = objects.flatMap((object) => parseConfigMapSettings(object) ?? [])
   return settings && { settings, objects }
 }
 

@@ -4,7 +4,7 @@
 
 import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { type ConfigMap, type ControllerSettings, settingsIn } from '../controller/settings.ts'
+import { type ConfigMap, type ControllerSettings, parseConfigMapSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
@@ -29,7 +29,7 @@ export async function installedReleases(
   const args = ['configmaps', '--selector', 'app=consul,component=controller']
   const all = where === 'everywhere' ? ['--all-namespaces'] : []
   const found = await tools.get<{ readonly items: readonly ConfigMap[] }>([...args, ...all])
-  return (found?.items ?? []).flatMap((each) => settingsIn(each) ?? [])
+  return (found?.items ?? []).flatMap((each) => parseConfigMapSettings(each) ?? [])
 }
 
 /**

@@ -166,7 +166,7 @@ export function gatewayAcl(
 }
 
 /** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */
-export function gatewayOfRule(
+export function gatewayNameOfBindingRule(
   settings: ControllerSettings,
   { Description, Selector }: Pick<BindingRuleObject, 'Description' | 'Selector'>,
 ): string | undefined {

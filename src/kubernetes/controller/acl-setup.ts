@@ -22,7 +22,7 @@ import {
   COMPONENT_AUTH_METHOD,
   type DesiredAcl,
   gatewayAcl,
-  gatewayOfRule,
+  gatewayNameOfBindingRule,
   type NamedObject,
   type PolicyObject,
   type RoleObject,
@@ -170,7 +170,7 @@ export async function reconcileApiGatewayAcl(
   const failures: unknown[] = []
   for (const gateway of gateways) await create(gateway).catch((error: unknown) => failures.push(error))
   for (const rule of stored) {
-    const name = gatewayOfRule(settings, rule)
+    const name = gatewayNameOfBindingRule(settings, rule)
     if (name === undefined || existing.has(name)) continue
     await deleteGatewayAcl(client, settings, name, rule).catch((error: unknown) => failures.push(error))
   }

@@ -38,7 +38,7 @@ import {
   TCP_ROUTES,
 } from '../gateway-api/objects.ts'
 import {
-  accepted,
+  acceptedCondition,
   entryKey,
   GATEWAY_API_META,
   type GatewayApiPlan,
@@ -313,7 +313,7 @@ export class ApiGateways {
       const { conditions } = (each.status ?? {}) as { readonly conditions?: Parameters<typeof withTransitionTimes>[1] }
       const moment = { now, generation: each.metadata.generation ?? 0 }
       await updateIfChanged(GATEWAY_CLASSES, each, {
-        conditions: withTransitionTimes([accepted()], conditions, moment),
+        conditions: withTransitionTimes([acceptedCondition()], conditions, moment),
       })
     }
     for (const plan of this.#plan?.gateways ?? []) {

@@ -19,7 +19,7 @@ import {
   entryNameOf,
   entryOf,
   GROUP,
-  KUBERNETES,
+  KUBERNETES_SOURCE,
   SOURCE_META,
 } from '../definitions/custom-resources.ts'
 import type { RepeatFilter } from './repeat-filter.ts'
@@ -164,7 +164,7 @@ function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: Entr
   if (isManagedByThisCluster(there, place) || metadata.annotations?.[MIGRATE_ANNOTATION] === 'true') return
   const datacenter = there.Meta?.[DATACENTER_META]
   const message =
-    there.Meta?.[SOURCE_META] === KUBERNETES && datacenter !== undefined
+    there.Meta?.[SOURCE_META] === KUBERNETES_SOURCE && datacenter !== undefined
       ? `config entry managed in different datacenter: "${datacenter}"`
       : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
   throw new NotSyncedError('ExternallyManagedConfigError', message)
@@ -172,7 +172,7 @@ function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: Entr
 
 /** Whether an entry was created from a custom resource in this cluster. */
 export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
-  Meta?.[SOURCE_META] === KUBERNETES && (Meta[DATACENTER_META] ?? datacenter) === datacenter
+  Meta?.[SOURCE_META] === KUBERNETES_SOURCE && (Meta[DATACENTER_META] ?? datacenter) === datacenter
 
 /** Writes an entry with check-and-set against the stored version. */
 export async function writeEntry(

@@ -37,7 +37,7 @@ import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
-import { podReleaseOf } from './pod-release.ts'
+import { podRegistrationSettingsOf } from './pod-release.ts'
 import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
@@ -288,7 +288,7 @@ class Leader {
   #startPodTasks(): void {
     const onChange = () => task.trigger()
     const { settings } = this.#options
-    const release = podReleaseOf(settings, () => this.#tasks.management())
+    const release = podRegistrationSettingsOf(settings, () => this.#tasks.management())
     const pods = new PodRegistrations(settings.injection, this.#tasks.dependencies, onChange, release)
     const task = this.#tasks.start('injected pods in the catalog', CATALOG_RESYNC_MS, async () => {
       await this.#tasks.localAclReady.promise

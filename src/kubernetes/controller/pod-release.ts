@@ -3,7 +3,7 @@
  */
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
-import { type PodRelease, SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
+import { type PodRegistrationSettings, SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
 import { applicationBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
@@ -13,7 +13,10 @@ import type { ControllerSettings } from './settings.ts'
  *
  * @param client - must be able to read ACL objects
  */
-export function podReleaseOf(settings: ControllerSettings, client: () => HttpClient): PodRelease {
+export function podRegistrationSettingsOf(
+  settings: ControllerSettings,
+  client: () => HttpClient,
+): PodRegistrationSettings {
   const { name, namespace, datacenter, acls, meshGateway, gateways } = settings
   const meshGateways = meshGateway.enabled ? [meshGateway.service] : []
   return {

@@ -4,7 +4,7 @@
  */
 import { type Clock, parseHostPort } from '#base'
 import { createCertificate } from '#codec'
-import { type FederationSecret, parseFederationSecret, secretFlaws } from '#federation'
+import { type FederationSecret, findFederationSecretProblems, parseFederationSecret } from '#federation'
 import { dialTls, netError } from '#net'
 import { secretNames } from '../api/object-names.ts'
 import { externalWait } from '../api/progress.ts'
@@ -52,7 +52,7 @@ export function secretProblems(
   expected: FederationSecretExpectations,
   nowMs: number,
 ): readonly SecretProblem[] {
-  const wrong: SecretProblem[] = secretFlaws(secret, nowMs).map(({ key, reason }) => ({
+  const wrong: SecretProblem[] = findFederationSecretProblems(secret, nowMs).map(({ key, reason }) => ({
     text: `${key}: ${reason}`,
     hint: REEXPORT_HINT,
   }))

@@ -128,7 +128,7 @@ export interface ConfigMap extends KubeObject {
  * Reads the settings from a release's ConfigMap; undefined if it has none.
  * @throws JSON_TYPE
  */
-export function settingsIn({ data }: ConfigMap): ControllerSettings | undefined {
+export function parseConfigMapSettings({ data }: ConfigMap): ControllerSettings | undefined {
   const text = data?.['controller.json']
   return text === undefined ? undefined : settingsOf(text, data?.[EXTRA_SETTINGS_FILE])
 }

@@ -58,7 +58,7 @@ export interface CustomObject extends KubeObject {
 /** Meta keys that record an entry's owner. */
 export const SOURCE_META = 'external-source'
 export const DATACENTER_META = 'consul.hashicorp.com/source-datacenter'
-export const KUBERNETES = 'kubernetes'
+export const KUBERNETES_SOURCE = 'kubernetes'
 
 /** This entry kind is a singleton per datacenter and has no name. */
 const NAMELESS: ConfigEntry['Kind'] = 'mesh'
@@ -111,7 +111,7 @@ export function entryOf(
     ...(isIntentions ? rest : spec),
     Kind: kind.entryKind,
     ...(kind.entryKind === NAMELESS ? {} : { Name: named ? destination.name : metadata.name }),
-    Meta: { [SOURCE_META]: KUBERNETES, [DATACENTER_META]: datacenter },
+    Meta: { [SOURCE_META]: KUBERNETES_SOURCE, [DATACENTER_META]: datacenter },
   }
   const entry = normalizeEntry(entryFromValue(value, (key) => isDefaultTenancyField(spec, key)))
   validateEntry(entry)

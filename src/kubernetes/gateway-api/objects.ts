@@ -66,7 +66,7 @@ export const condition = (type: string, status: boolean, reason: string, message
 /** Type of the condition that lists an accepted object's ignored fields. The condition is omitted if there are none. */
 export const FIELDS_SUPPORTED = 'consul.hashicorp.com/FieldsSupported'
 
-export const ignoredConditions = (fields: readonly string[]): readonly Condition[] =>
+export const ignoredFieldsConditions = (fields: readonly string[]): readonly Condition[] =>
   fields.length === 0
     ? []
     : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `ignored fields: ${fields.slice(0, 8).join(', ')}`)]
@@ -163,7 +163,7 @@ export interface ReferenceGrant extends KubeObject {
   }
 }
 
-export type LabelsOf = (namespace: string) => Readonly<Record<string, string>>
+export type NamespaceLabelLookup = (namespace: string) => Readonly<Record<string, string>>
 
 /** Whether a label selector matches these labels. An unknown operator matches nothing. */
 export function matchesLabelSelector(

@@ -7,7 +7,7 @@
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
 import { entryFromValue, entryHash, hostnameCovers, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
-import { DATACENTER_META, KUBERNETES, SOURCE_META } from '../definitions/custom-resources.ts'
+import { DATACENTER_META, KUBERNETES_SOURCE, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
 import {
@@ -24,14 +24,14 @@ import {
   condition,
   GATEWAY_GROUP,
   type Gateway,
-  ignoredConditions,
-  type LabelsOf,
+  ignoredFieldsConditions,
   matchesLabelSelector,
+  type NamespaceLabelLookup,
   type ParentReference,
   type Route,
   type RouteKind,
 } from './objects.ts'
-import { entryRules, RouteProblem, unsupported } from './route-rules.ts'
+import { entryRules, RouteProblem, unsupportedFeatureProblem } from './route-rules.ts'
 import {
   lacksPrivateAddress,
   unsupportedGatewayFields,
@@ -51,7 +51,7 @@ export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly gateways: readonly Gateway[]
   readonly httpRoutes: readonly Route[]
   readonly tcpRoutes: readonly Route[]
-  readonly labelsOf: LabelsOf
+  readonly labelsOf: NamespaceLabelLookup
   /** Returns the reason to reject a Gateway, if any. */
   readonly rejectionReason: (gateway: Gateway) => string | undefined
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
@@ -98,7 +98,7 @@ export interface GatewayApiPlan {
   readonly entries: readonly ConfigEntry[]
 }
 
-export const accepted = (): Condition => condition('Accepted', true, 'Accepted')
+export const acceptedCondition = (): Condition => condition('Accepted', true, 'Accepted')
 const resolved = (): Condition => condition('ResolvedRefs', true, 'ResolvedRefs')
 
 /** Computes the config entries and statuses for all Gateways and routes. */
@@ -179,7 +179,7 @@ function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: G
 }
 
 const metaOf = ({ datacenter }: GatewayApiObjects) => ({
-  [SOURCE_META]: KUBERNETES,
+  [SOURCE_META]: KUBERNETES_SOURCE,
   [DATACENTER_META]: datacenter,
   [GATEWAY_API_META]: 'true',
 })
@@ -268,7 +268,7 @@ function planRoute(
           .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
       )
       const valid = routeEntry(kind, route, Parents, serviceOf, objects)
-      if (rejected[0] !== undefined) throw unsupported(rejected[0])
+      if (rejected[0] !== undefined) throw unsupportedFeatureProblem(rejected[0])
       if (Parents.length > 0) made = valid
       for (const { listeners } of parents) for (const listener of listeners) listener.routes++
     } catch (error) {
@@ -279,9 +279,9 @@ function planRoute(
   const conditionsOf = (rejection: Condition | undefined): readonly Condition[] => {
     const wrong = problem && condition(problem.type, false, problem.reason, problem.message)
     return [
-      rejection ?? (wrong?.type === 'Accepted' ? wrong : accepted()),
+      rejection ?? (wrong?.type === 'Accepted' ? wrong : acceptedCondition()),
       wrong?.type === 'ResolvedRefs' ? wrong : (warning ?? resolved()),
-      ...ignoredConditions(ignored),
+      ...ignoredFieldsConditions(ignored),
     ]
   }
   const parentPlans = found.map(({ parentRef, refusal: rejection }) => ({

@@ -19,7 +19,7 @@ export class RouteProblem extends Error {
   }
 }
 
-export const unsupported = (what: string): RouteProblem =>
+export const unsupportedFeatureProblem = (what: string): RouteProblem =>
   new RouteProblem('Accepted', 'UnsupportedValue', `${what} is not supported`)
 
 /** A negative timeout disables the timeout; zero would select the default. */
@@ -68,7 +68,7 @@ function conditionsOf(
 function valueMatch(type = 'Exact'): string {
   if (type === 'Exact') return 'exact'
   if (type === 'RegularExpression') return 'regex'
-  throw unsupported(`match type "${type}"`)
+  throw unsupportedFeatureProblem(`match type "${type}"`)
 }
 
 /** PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping". */
@@ -78,18 +78,18 @@ function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch[
     const below = { Match: 'prefix', Value: `${parts}/`, path: prefix && `${prefix.replace(/\/+$/, '')}/` }
     return parts === '' ? [below] : [{ Match: 'exact', Value: parts, path: prefix }, below]
   }
-  if (prefix !== undefined) throw unsupported(`urlRewrite with path match type "${type}"`)
+  if (prefix !== undefined) throw unsupportedFeatureProblem(`urlRewrite with path match type "${type}"`)
   if (type === 'Exact') return [{ Match: 'exact', Value: value, path: undefined }]
   if (type === 'RegularExpression') return [{ Match: 'regex', Value: value, path: undefined }]
-  throw unsupported(`path match type "${type}"`)
+  throw unsupportedFeatureProblem(`path match type "${type}"`)
 }
 
 /** Returns the replacement prefix of a URLRewrite filter, if any. */
 function newPrefix(filters: readonly RouteFilter[]): string | undefined {
   const { hostname, path } = filters.find(({ type }) => type === 'URLRewrite')?.urlRewrite ?? {}
-  if (hostname !== undefined) throw unsupported('urlRewrite.hostname')
+  if (hostname !== undefined) throw unsupportedFeatureProblem('urlRewrite.hostname')
   if (path === undefined) return undefined
-  if (path.type !== 'ReplacePrefixMatch') throw unsupported(`urlRewrite.path.type "${path.type}"`)
+  if (path.type !== 'ReplacePrefixMatch') throw unsupportedFeatureProblem(`urlRewrite.path.type "${path.type}"`)
   return path.replacePrefixMatch || '/'
 }
 
@@ -109,9 +109,9 @@ function filtersOf(
   for (const { type, requestHeaderModifier, responseHeaderModifier } of filters) {
     if (type === 'RequestHeaderModifier') requests.push(headersOf(requestHeaderModifier))
     else if (type === 'ResponseHeaderModifier') responses.push(headersOf(responseHeaderModifier))
-    else if (type !== 'URLRewrite' || path === undefined) throw unsupported(`filter "${type}"`)
+    else if (type !== 'URLRewrite' || path === undefined) throw unsupportedFeatureProblem(`filter "${type}"`)
   }
-  if (backendRequest !== undefined) throw unsupported('timeouts.backendRequest')
+  if (backendRequest !== undefined) throw unsupportedFeatureProblem('timeouts.backendRequest')
   return {
     Filters: {
       Headers: requests,

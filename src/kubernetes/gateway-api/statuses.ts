@@ -6,8 +6,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../api/resources.ts'
 import type { ListenerPlan } from './listeners.ts'
-import { type Condition, condition, GATEWAY_GROUP, ignoredConditions, type ParentStatus } from './objects.ts'
-import { accepted, type GatewayPlan, type RoutePlan } from './plan.ts'
+import { type Condition, condition, GATEWAY_GROUP, ignoredFieldsConditions, type ParentStatus } from './objects.ts'
+import { acceptedCondition, type GatewayPlan, type RoutePlan } from './plan.ts'
 
 /** The `controllerName` in GatewayClasses; the same as Consul's. */
 export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
@@ -62,7 +62,7 @@ export function gatewayStatus(
           `spec.addresses has no effect: the gateway is served at the address of its Service, not at ${missing.value}`,
         )
       : programmed,
-    ...ignoredConditions(gatewayPlan.ignored),
+    ...ignoredFieldsConditions(gatewayPlan.ignored),
   ]
   return {
     addresses: problem === undefined ? addresses : [],
@@ -82,7 +82,7 @@ export function gatewayStatus(
 
 function acceptedOf({ problem, reason, listeners }: GatewayPlan): Condition {
   if (problem !== undefined) return { type: 'Accepted', status: 'False', reason, message: problem }
-  if (listeners.some(({ problems }) => problems.length === 0)) return accepted()
+  if (listeners.some(({ problems }) => problems.length === 0)) return acceptedCondition()
   return { type: 'Accepted', status: 'False', reason: 'ListenersNotValid', message: 'no listener can be served' }
 }
 
@@ -97,12 +97,12 @@ function programmedOf(problem: string | undefined, addresses: readonly object[],
 function listenerConditions({ problems }: ListenerPlan, programmed: Condition): readonly Condition[] {
   const [problem] = problems
   const resolved: Condition = { type: 'ResolvedRefs', status: 'True', reason: 'ResolvedRefs', message: '' }
-  if (problem === undefined) return [accepted(), resolved, programmed]
+  if (problem === undefined) return [acceptedCondition(), resolved, programmed]
   const invalid: Condition = { type: 'Programmed', status: 'False', reason: 'Invalid', message: problem.message }
   const reported = (type: string) => problems.find((each) => each.type === type)
   const conflicted = reported('Conflicted')
   return [
-    reported('Accepted') ?? accepted(),
+    reported('Accepted') ?? acceptedCondition(),
     reported('ResolvedRefs') ?? resolved,
     invalid,
     ...(conflicted ? [conflicted] : []),

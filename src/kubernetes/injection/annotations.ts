@@ -20,9 +20,9 @@ export const INJECTION_KEYS = {
 
 /** Value of the managed-by label. Dashboards select pods by it. */
 export const INJECTION_MANAGER = 'consul-k8s-endpoints-controller'
-export const INJECTED = 'injected'
+export const INJECTED_STATUS = 'injected'
 /** Label selector for injected pods. */
-export const INJECTED_PODS_SELECTOR = `${INJECTION_KEYS.status}=${INJECTED}`
+export const INJECTED_PODS_SELECTOR = `${INJECTION_KEYS.status}=${INJECTED_STATUS}`
 
 /** Explanations for the Consul annotations that have no effect in Hanse (see IGNORED_ANNOTATIONS). */
 const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'

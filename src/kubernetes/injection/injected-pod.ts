@@ -4,7 +4,7 @@
  * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
-import { Annotations, INJECTED, INJECTION_KEYS, INJECTION_MANAGER } from './annotations.ts'
+import { Annotations, INJECTED_STATUS, INJECTION_KEYS, INJECTION_MANAGER } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import type { ExposedPath, PodOptions, PodService } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar, type Probe } from './pods.ts'
@@ -62,7 +62,11 @@ export function injectedPod(
     metadata: {
       ...metadata,
       annotations: { ...metadata.annotations, ...injectedAnnotations(pod, options) },
-      labels: { ...metadata.labels, [INJECTION_KEYS.status]: INJECTED, [INJECTION_KEYS.managedBy]: INJECTION_MANAGER },
+      labels: {
+        ...metadata.labels,
+        [INJECTION_KEYS.status]: INJECTED_STATUS,
+        [INJECTION_KEYS.managedBy]: INJECTION_MANAGER,
+      },
     },
     spec: {
       ...spec,
@@ -111,7 +115,7 @@ function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOpti
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
   const isExplicit = metadata.annotations?.[INJECTION_KEYS.servicePort] !== undefined || services.length > 1
   return {
-    [INJECTION_KEYS.status]: INJECTED,
+    [INJECTION_KEYS.status]: INJECTED_STATUS,
     ...(transparentProxy ? { [INJECTION_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTION_KEYS.ipv6Status]: 'enabled' } : {}),
     ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),

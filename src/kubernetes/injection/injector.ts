@@ -13,7 +13,12 @@ import { INJECTED_PODS_SELECTOR } from './annotations.ts'
 import type { ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { LoginPermissions } from './login-permissions.ts'
-import { belongsToOtherRelease, type PodRelease, rejectionOf, SYSTEM_SERVICES } from './pod-authorization.ts'
+import {
+  belongsToOtherRelease,
+  type PodRegistrationSettings,
+  registrationRejectionReason,
+  SYSTEM_SERVICES,
+} from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
 import { PodEvents } from './pod-events.ts'
 import { type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
@@ -66,7 +71,7 @@ export class PodAdmissions {
 export const CATALOG_RESYNC_MS = 30_000
 
 /** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
-const DEFAULT_RELEASE: PodRelease = {
+const DEFAULT_RELEASE: PodRegistrationSettings = {
   name: 'consul',
   namespace: 'consul',
   reservedNames: SYSTEM_SERVICES,
@@ -84,7 +89,7 @@ interface PodOutcome {
  */
 export class PodRegistrations {
   readonly #settings: InjectionSettings
-  readonly #release: PodRelease
+  readonly #release: PodRegistrationSettings
   readonly #dependencies: InformerDependencies
   readonly #pods: Informer<InjectablePod>
   readonly #services: Informer<SelectingService>
@@ -164,7 +169,9 @@ export class PodRegistrations {
       this.#permissions = login && (await LoginPermissions.read(login, this.#permissions))
     } catch (error) {
       if (this.#permissions === undefined) throw error
-      log.warn('failed to read the ACL binding rules for pod logins; using the rules that were last read', { error: messageOf(error) })
+      log.warn('failed to read the ACL binding rules for pod logins; using the rules that were last read', {
+        error: messageOf(error),
+      })
     }
     this.#catalog = await PodCatalog.read(client, name, this.#catalog)
     this.#readMs = nowMs
@@ -201,7 +208,7 @@ export class PodRegistrations {
         const registrations = registrar(pod)
         const names = registrations.filter(isApplication).map(({ Service }) => Service.Service)
         const logins = rights && { rights, accounts: accounts.get(namespaceOf(pod)) ?? [] }
-        const reason = rejectionOf(pod, names, this.#release, logins)
+        const reason = registrationRejectionReason(pod, names, this.#release, logins)
         if (reason !== undefined) throw kubernetesError('POD_SERVICE_DENIED', { reason })
         return { registrations }
       } catch (problem) {

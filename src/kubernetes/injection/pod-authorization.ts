@@ -19,7 +19,7 @@ import type { InjectablePod } from './pods.ts'
 export const SYSTEM_SERVICES: readonly string[] = ['consul', 'mesh-gateway']
 
 /** The settings of a Helm release that determine which pods are registered, and under which service names. */
-export interface PodRelease {
+export interface PodRegistrationSettings {
   /** The name prefix of the Helm release's Kubernetes objects. */
   readonly name: string
   readonly namespace: string
@@ -40,7 +40,7 @@ export interface NamespaceLogins {
 const SERVERS_FLAG = '-http-addr='
 
 /** Whether the pod was injected to use the servers of another Helm release. */
-export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRelease): boolean {
+export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRegistrationSettings): boolean {
   const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER)?.['command']
   const words: readonly unknown[] = Array.isArray(command) ? command : []
   const flag = words.find((word): word is string => typeof word === 'string' && word.startsWith(SERVERS_FLAG))
@@ -54,10 +54,10 @@ export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace
  *
  * @param logins - undefined without ACLs
  */
-export function rejectionOf(
+export function registrationRejectionReason(
   { metadata: { namespace = '' }, spec }: InjectablePod,
   services: readonly string[],
-  { reservedNames }: PodRelease,
+  { reservedNames }: PodRegistrationSettings,
   logins: NamespaceLogins | undefined,
 ): string | undefined {
   const name = spec.serviceAccountName || 'default'

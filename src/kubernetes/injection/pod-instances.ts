@@ -8,7 +8,7 @@
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
 import { isReady, type Service } from '../api/resources.ts'
-import { Annotations, INJECTED, INJECTION_KEYS } from './annotations.ts'
+import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from './annotations.ts'
 import { SIDECAR_PORTS } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { defaultInstanceId, type InstanceIds } from './instance-ids.ts'
@@ -40,7 +40,7 @@ export interface SelectingService extends Service {
 
 /** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
 const isRegistrable = ({ metadata, status, spec }: InjectablePod): boolean =>
-  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED &&
+  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED_STATUS &&
   status?.podIP !== undefined &&
   spec.nodeName !== undefined &&
   status.phase !== 'Succeeded' &&

@@ -11,7 +11,7 @@ import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { applicationBindingRule } from '../controller/acl-objects.ts'
-import { podReleaseOf } from '../controller/pod-release.ts'
+import { podRegistrationSettingsOf } from '../controller/pod-release.ts'
 import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTION_KEYS } from './annotations.ts'
 import { INIT_CONTAINER } from './injected-pod.ts'
@@ -65,7 +65,7 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'] }),
     { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
     () => {},
-    podReleaseOf({ ...RELEASE, acls: { ...RELEASE.acls, manage: hasAcl } }, () => client),
+    podRegistrationSettingsOf({ ...RELEASE, acls: { ...RELEASE.acls, manage: hasAcl } }, () => client),
   )
   await eventually('the server is ready', () => pods.reconcile(client))
   return {

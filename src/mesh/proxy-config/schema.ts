@@ -10,6 +10,7 @@ import {
   any,
   bool,
   CompiledDiscoveryChain,
+  downgradeDatacenterIntentions,
   float,
   goJsonError,
   IntentionPermission,
@@ -24,7 +25,6 @@ import {
   string,
   struct,
   withLegacyForm,
-  withoutDatacenters,
 } from '#codec'
 import type * as ruleset from './types.ts'
 
@@ -191,7 +191,7 @@ const PublicListener = withLegacyForm(listener, {
   field: 'Rules',
   fullField: 'RulesWithDatacenters',
   downgrade(value) {
-    const Rules = withoutDatacenters(value.Rules, {
+    const Rules = downgradeDatacenterIntentions(value.Rules, {
       datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
       callersOf: ({ Source, Precedence }) => JSON.stringify([foldCase(Source), Precedence]),
       denied: (rule) => ({ ...rule, SourceDatacenter: '', Action: 'deny', Permissions: [] }),

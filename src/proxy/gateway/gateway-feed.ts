@@ -4,7 +4,7 @@
 import { type Clock, sleep } from '#base'
 import { type HttpClient, segment, watchValues } from '#client'
 import { MeshGatewayProxyConfig } from '#mesh'
-import { gatherRoutes, isLegacyServer } from './legacy-server.ts'
+import { gatewayConfigFromCatalog, isLegacyServer } from './legacy-server.ts'
 import type { GatewaySource } from './mesh-gateway.ts'
 
 /** Wait time of each blocking query. */
@@ -31,7 +31,7 @@ export function gatewayFeed(service: string, client: HttpClient, { clock }: { re
       } catch (error) {
         if (!(await isLegacyServer(error, client, signal))) throw error
       }
-      yield await gatherRoutes(service, client, signal)
+      yield await gatewayConfigFromCatalog(service, client, signal)
       await sleep(clock, LEGACY_POLL_MS, signal)
     }
   }

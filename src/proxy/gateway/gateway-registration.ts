@@ -32,7 +32,7 @@ export interface RegistrationOptions {
 }
 
 /** Optional settings of a gateway registration. */
-export interface GatewayTraits {
+export interface GatewayDefinitionOptions {
   /** Defaults to `mesh-gateway`. */
   readonly kind?: string
   /** How long the check may be critical before the gateway is deregistered. */
@@ -43,7 +43,7 @@ export interface GatewayTraits {
 /** Returns the service definition that registers a gateway with an agent. */
 export function gatewayDefinition(
   { service, id, lan, wan, exposeServers }: RegistrationOptions,
-  { kind = 'mesh-gateway', deregisterAfter = '6h', config }: GatewayTraits = {},
+  { kind = 'mesh-gateway', deregisterAfter = '6h', config }: GatewayDefinitionOptions = {},
 ): object {
   const title = kind.replace(/(^|-)([a-z])/g, (_, dash, letter) => `${dash && ' '}${letter.toUpperCase()}`)
   return {

@@ -7,9 +7,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { HttpClient } from '#client'
-import { gatherRoutes } from './legacy-server.ts'
+import { gatewayConfigFromCatalog } from './legacy-server.ts'
 
-test('gatherRoutes() tolerates a disabled mesh, but fails on other errors from the CA roots endpoint', async () => {
+test('gatewayConfigFromCatalog() tolerates a disabled mesh, but fails on other errors from the CA roots endpoint', async () => {
   let refusal = 'Connect must be enabled in order to use this endpoint'
   const server = createServer(({ url = '' }, answer) => {
     if (url.startsWith('/v1/connect/ca/roots')) answer.writeHead(500).end(refusal)
@@ -22,9 +22,9 @@ test('gatherRoutes() tolerates a disabled mesh, but fails on other errors from t
   const client = new HttpClient({ address: `http://127.0.0.1:${port}` })
   const { signal } = new AbortController()
   try {
-    assert.equal((await gatherRoutes('mesh-gateway', client, signal)).TrustDomain, '')
+    assert.equal((await gatewayConfigFromCatalog('mesh-gateway', client, signal)).TrustDomain, '')
     refusal = 'No cluster leader'
-    await assert.rejects(gatherRoutes('mesh-gateway', client, signal), /No cluster leader/)
+    await assert.rejects(gatewayConfigFromCatalog('mesh-gateway', client, signal), /No cluster leader/)
   } finally {
     client.close()
     server.close()

@@ -36,7 +36,7 @@ export async function isLegacyServer(error: unknown, client: HttpClient, signal:
  *
  * @throws the same errors as HttpClient.get()
  */
-export async function gatherRoutes(
+export async function gatewayConfigFromCatalog(
   service: string,
   client: HttpClient,
   signal: AbortSignal,

@@ -109,7 +109,7 @@ const TIMEOUT_CHECK_MS = 250
  * Maximum number of distinct keys that the rate-limited log tracks. A limit is needed because the keys include the SNI,
  * which clients choose.
  */
-const MAX_LOG_SUBJECTS = 16
+const MAX_LOG_KEYS = 16
 /** The offset at which the ClientHello's random ends: record header, handshake header, version, and 32 random bytes. */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
@@ -146,7 +146,7 @@ export class SniGateway {
     this.#address = { host: options.host, port: options.port }
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
-    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_SUBJECTS)
+    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_KEYS)
     this.#slots = new FairSlots(this.#limits.connections)
     this.#pending = new PendingSlots(this.#limits.pendingConnections)
     this.#host = {

@@ -110,7 +110,7 @@ function isDenied(error: unknown): boolean {
  * Notifies the agent that a sidecar is shutting down, so that downstream services move to other instances before it
  * stops.
  */
-export async function leaveAgent(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
+export async function notifyAgentOfShutdown(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
   try {
     await client.expect('DELETE', configRequest(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })
   } catch (error) {

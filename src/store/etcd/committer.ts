@@ -21,9 +21,9 @@ import { conditionKeyGroups, encodeLarge, needsFence } from './large.ts'
 import { range, txn } from './methods.ts'
 import { expectRevision, expectValue, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
 import {
-  batchRule,
   changedRecords,
   conflictsOf,
+  createBatchPredicate,
   encodeBatch,
   encodeRevisionRead,
   expectedKeys,
@@ -158,7 +158,7 @@ export class EtcdCommitter {
 
   /** @returns the size of the batch */
   async #commitNext(): Promise<number> {
-    const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(batchRule()) : []
+    const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(createBatchPredicate()) : []
     if (batch.length === 0) return 0
     try {
       this.#token ??= await this.#advanceToken()

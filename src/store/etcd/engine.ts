@@ -32,7 +32,7 @@ import { EtcdLeases } from './leases.ts'
 import { range, status } from './methods.ts'
 import { prefixRange, type rangeOf } from './operations.ts'
 import { discard, sweep, writeDraft } from './replacement.ts'
-import { knownFault } from './versions.ts'
+import { knownEtcdDefect } from './versions.ts'
 
 /**
  * Records per page during a load. The first limit is for small records, and the second for records of up to 1 MiB each.
@@ -169,7 +169,7 @@ class OpenEtcd implements EtcdEngine {
 
   async #warnAboutVersion(): Promise<void> {
     const { version } = await this.#client.call(status, {}, { timeoutMs: READ_TIMEOUT_MS })
-    const fault = knownFault(version)
+    const fault = knownEtcdDefect(version)
     if (fault !== undefined) this.#options.log.warn(fault)
   }
 

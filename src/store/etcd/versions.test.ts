@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { knownFault } from './versions.ts'
+import { knownEtcdDefect } from './versions.ts'
 
-test('knownFault() reports only 3.5.0 to 3.5.2', () => {
+test('knownEtcdDefect() reports only 3.5.0 to 3.5.2', () => {
   for (const version of ['3.5.0', '3.5.1', '3.5.2', '3.5.2-rc.1'])
-    assert.match(knownFault(version) ?? '', /3\.5\.3 or newer/)
+    assert.match(knownEtcdDefect(version) ?? '', /3\.5\.3 or newer/)
   for (const version of ['3.4.35', '3.5.3', '3.5.21', '3.6.0', '3.7.3', ''])
-    assert.equal(knownFault(version), undefined)
+    assert.equal(knownEtcdDefect(version), undefined)
 })

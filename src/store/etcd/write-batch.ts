@@ -40,7 +40,7 @@ export function countExpectations({ writes, conditions }: Transaction): number {
 /**
  * Returns a stateful predicate that decides whether each successive transaction joins the batch. The first always does.
  */
-export function batchRule(): (queued: QueuedTransaction) => boolean {
+export function createBatchPredicate(): (queued: QueuedTransaction) => boolean {
   const written = new Set<string>()
   /**
    * Expected revisions of keys that are compared but not written. A condition shared by many transactions is compared

@@ -12,7 +12,7 @@ import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resou
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
 import { referencesOf } from './references.ts'
-import { type DivisibleResource, isDivisible, splitResource, withWritableParts } from './resource-parts.ts'
+import { type DivisibleResource, isDivisible, splitResource, withEncodableParts } from './resource-parts.ts'
 import type { DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './types.ts'
 import { messageBytes, resourceBytes } from './wire.ts'
 
@@ -120,7 +120,7 @@ export class ResourceEncoder {
     const lastGood = earlier && !failsClosed(kind, earlier) ? earlier : undefined
     if (lastGood && kind === 'routes' && !isShared(lastGood.name)) return lastGood
     const write = (each: DivisibleResource) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
-    const rest = withWritableParts(splitResource(kind, resource), write)
+    const rest = withEncodableParts(splitResource(kind, resource), write)
     return rest ? this.encodeOne(kind, rest) : lastGood
   }
 

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResolvedEndpoint } from '#mesh'
 import { MessageWriter } from '../messages.ts'
-import { assignments } from '../resources/discovery.ts'
+import { edsResourcesOf } from '../resources/discovery.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
 
 test('changing endpoints encode to the same bytes with and without the cache', async () => {
@@ -22,7 +22,7 @@ test('changing endpoints encode to the same bytes with and without the cache', a
     const removed = random.int(change % 20 === 19 ? 300 : 3)
     const added = Array.from({ length: random.int(change % 20 === 0 ? 500 : 3) }, endpoint)
     endpoints = endpoints.toSpliced(random.int(endpoints.length + 1), removed, ...added)
-    const [assignment] = assignments('api', endpoints)
+    const [assignment] = edsResourcesOf('api', endpoints)
     const uncached = structuredClone(assignment!)
     assert.deepEqual(
       Buffer.concat(writer.parts(assignment!)),

@@ -3,7 +3,7 @@
  * field name, so that resources from extensions and escape-hatch overrides are covered too.
  */
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
-import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
+import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
 type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces'>
@@ -18,7 +18,7 @@ export function referencesOf(kind: ResourceKind, name: string, resource: object)
   }
   const { traffic_direction: direction }: Listener = resource
   const references = findReferences(resource)
-  return { ...references, enforces: references.enforces || direction === 'INBOUND' || name === OPEN_CONNECTIONS }
+  return { ...references, enforces: references.enforces || direction === 'INBOUND' || name === REVOCATION_LISTENER }
 }
 
 function findReferences(root: unknown): References {

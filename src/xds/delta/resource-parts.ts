@@ -53,7 +53,7 @@ export const isOpen = ({ closed }: ResourcePart, form: object | undefined): bool
  * Returns the resource with its unencodable parts replaced by variants that reject all traffic. A part is unencodable
  * if `write` throws for it. Returns undefined if nothing usable remains.
  */
-export function withWritableParts(
+export function withEncodableParts(
   { parts, assemble, serves }: SplitResource,
   write: (resource: DivisibleResource) => unknown,
 ): DivisibleResource | undefined {

@@ -13,7 +13,7 @@ import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_PATH } from '../on-demand.ts'
-import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
+import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDelta } from './serve-delta.ts'
 
@@ -75,8 +75,8 @@ test('denied connections are closed even if the stream broke right after the new
   /** Subscribes to the route table that closes connections, and ACKs each version when the next one is requested. */
   async function* tables(initialVersion?: Buffer) {
     const messages = new PassThrough({ objectMode: true })
-    const initial = initialVersion ? [[5, message([1, OPEN_CONNECTIONS], [2, initialVersion])] as const] : []
-    messages.write(message([1, message([1, 'web-sidecar-proxy'])], type, [3, OPEN_CONNECTIONS], ...initial))
+    const initial = initialVersion ? [[5, message([1, REVOCATION_LISTENER], [2, initialVersion])] as const] : []
+    messages.write(message([1, message([1, 'web-sidecar-proxy'])], type, [3, REVOCATION_LISTENER], ...initial))
     const call: GrpcCall = {
       ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
       ...{ signal: stop.signal, remote: { address: '127.0.0.1', port: 1 } },

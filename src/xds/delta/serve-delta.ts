@@ -15,7 +15,7 @@ import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-p
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import { plainResourcesFor, resourcesFor } from '../resources-for.ts'
 import { Revocation, withRevocation } from '../revocation/revocation.ts'
-import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
+import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { fallbackPolicyOf } from './fallback-policy.ts'
@@ -233,7 +233,7 @@ class DeltaSession {
     }
     if (!this.#hasSubstitutes && this.#stream.hasNacks) this.#rerender?.()
     if (kind === 'routes') {
-      this.#revocation.resumeFrom(request.initialVersions[OPEN_CONNECTIONS])
+      this.#revocation.resumeFrom(request.initialVersions[REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
     }
     this.#changed.resolve()
@@ -292,7 +292,7 @@ class DeltaSession {
 
   /** @returns whether Envoy missed a change of intentions while it was disconnected */
   #catchUp(): boolean {
-    const version = this.#desired?.routes.get(OPEN_CONNECTIONS)?.version
+    const version = this.#desired?.routes.get(REVOCATION_LISTENER)?.version
     return this.#endpoints !== undefined && this.#revocation.catchUp(this.#endpoints.proxyConfig, version)
   }
 
@@ -301,7 +301,7 @@ class DeltaSession {
     proxyConfig: ProxyConfig,
     encoder: ResourceEncoder,
   ): EncodedResources {
-    const table = desired.routes.has(OPEN_CONNECTIONS) && this.#revocation.activeRoutes(proxyConfig)
+    const table = desired.routes.has(REVOCATION_LISTENER) && this.#revocation.activeRoutes(proxyConfig)
     if (!table) return desired
     const encoded = encoder.encodeKind('routes', [table], undefined, () => undefined)
     return { ...desired, routes: new Map([...desired.routes, ...encoded]) }
@@ -311,7 +311,7 @@ class DeltaSession {
   #stepRevocation(): boolean {
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
-    const { changed, nextMs } = this.#revocation.step(nowMs, this.#stream.isAcked('routes', OPEN_CONNECTIONS))
+    const { changed, nextMs } = this.#revocation.step(nowMs, this.#stream.isAcked('routes', REVOCATION_LISTENER))
     this.#revocationTimer?.cancel()
     this.#revocationTimer = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.wake())
     if (changed === 'nothing') return false

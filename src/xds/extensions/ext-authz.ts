@@ -6,11 +6,11 @@ import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
 import {
-  beforeLast,
   type ExtendedProxy,
   type Extension,
   forListeners,
   grpcService,
+  insertBeforeTerminalFilter,
   resolveTargetCluster,
   type TargetCluster,
   withHttpFilters,
@@ -156,7 +156,7 @@ function inserted(
   { Location, FilterName }: ExtAuthzArguments['InsertOptions'],
 ): readonly HttpFilter[] {
   if (Location === 'First') return [added, ...filters]
-  if (!Location.endsWith('Match')) return beforeLast(filters, added)
+  if (!Location.endsWith('Match')) return insertBeforeTerminalFilter(filters, added)
   const isNamed = ({ name }: HttpFilter) => name === FilterName
   const at = Location.includes('First') ? filters.findIndex(isNamed) : filters.findLastIndex(isNamed)
   if (at < 0) throw new Error(`filter "${FilterName}" not found`)

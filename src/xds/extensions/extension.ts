@@ -87,7 +87,7 @@ const chainsOf = ({ filter_chains = [], default_filter_chain }: Listener) => [
 ]
 
 /** Inserts a filter before the terminal filter (the router or TCP proxy). */
-export const beforeLast = <F>(filters: readonly F[], added: F): readonly F[] => [
+export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): readonly F[] => [
   ...filters.slice(0, -1),
   added,
   ...filters.slice(-1),
@@ -98,7 +98,7 @@ export const withNetworkFilter = (listener: Listener, added: Filter): Listener =
   withChains(listener, (chain) =>
     chain.filters?.some((filter) => managerOf(filter))
       ? chain
-      : { ...chain, filters: beforeLast(chain.filters ?? [], added) },
+      : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
   )
 
 /** The service that an extension calls: its cluster name, and any cluster that must be added for it. */

@@ -10,7 +10,7 @@ import { managerOf } from '../resources/listener-settings.ts'
 import { routesNames } from '../resources/outbound.ts'
 import { publicTls } from '../resources/tls.ts'
 import { addressOf, seconds } from '../resources/values.ts'
-import { beforeLast, type Extension, withHttpFilters } from './extension.ts'
+import { type Extension, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -39,7 +39,7 @@ export function lambda(
         return functionCluster(placed.resource, host)
       if (placed.kind !== 'listeners' || placed.direction !== 'outbound') return placed.resource
       return withHttpFilters(placed.resource, (filters, manager) =>
-        routes.has(routesNameOf(manager)) ? beforeLast(filters, filter) : filters,
+        routes.has(routesNameOf(manager)) ? insertBeforeTerminalFilter(filters, filter) : filters,
       )
     },
   }

@@ -3,12 +3,12 @@
  */
 import type { LuaArguments } from '#codec'
 import { typed } from '../messages.ts'
-import { beforeLast, type Extension, forListeners, withHttpFilters } from './extension.ts'
+import { type Extension, forListeners, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
 
 export const lua = ({ ListenerType, Listener, Script }: ReturnType<typeof LuaArguments.of>): Extension =>
   forListeners((ListenerType || Listener) === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     withHttpFilters(listener, (filters) =>
-      beforeLast(filters, {
+      insertBeforeTerminalFilter(filters, {
         name: 'envoy.filters.http.lua',
         typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
           default_source_code: { inline_string: Script },

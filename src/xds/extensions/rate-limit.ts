@@ -3,7 +3,7 @@
  */
 import type { LocalRateLimitArguments } from '#codec'
 import { rateLimit } from '../resources/rate-limits.ts'
-import { beforeLast, type Extension, forListeners, withHttpFilters } from './extension.ts'
+import { type Extension, forListeners, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
 
 const FILTER = 'envoy.filters.http.local_ratelimit'
 
@@ -22,6 +22,6 @@ export function localRateLimit({
     enforced: FilterEnforced ?? 100,
   })
   return forListeners('inbound', (listener) =>
-    withHttpFilters(listener, (filters) => beforeLast(filters, { name: FILTER, typed_config })),
+    withHttpFilters(listener, (filters) => insertBeforeTerminalFilter(filters, { name: FILTER, typed_config })),
   )
 }

@@ -7,10 +7,10 @@ import { type AnyMessage, type Message, typed } from '../messages.ts'
 import { isVersionAtLeast } from '../resources/render-context.ts'
 import { seconds } from '../resources/values.ts'
 import {
-  beforeLast,
   type ExtendedProxy,
   type Extension,
   forListeners,
+  insertBeforeTerminalFilter,
   millisecondsOf,
   resolveTargetCluster,
   type TargetCluster,
@@ -50,7 +50,7 @@ export function wasm(
   const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'
       ? withHttpFilters(listener, (filters) =>
-          beforeLast(filters, {
+          insertBeforeTerminalFilter(filters, {
             name: 'envoy.filters.http.wasm',
             typed_config: typed('envoy.extensions.filters.http.wasm.v3.Wasm', { config }),
           }),

@@ -5,7 +5,7 @@ import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
-import { assignments, discoveryOf } from './discovery.ts'
+import { discoveryOf, edsResourcesOf } from './discovery.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { isRemote, targetOutliers } from './outlier-detection.ts'
@@ -104,7 +104,7 @@ const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
   endpointsCache.get([cluster], () => {
-    const all = cluster.Targets.flatMap(({ Name, Endpoints }) => assignments(Name, Endpoints))
+    const all = cluster.Targets.flatMap(({ Name, Endpoints }) => edsResourcesOf(Name, Endpoints))
     return cluster.Targets.length === 1 ? all : all.map((assignment) => ({ ...assignment, ...NO_SPILLOVER }))
   })
 

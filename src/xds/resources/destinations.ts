@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentDestination } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { assignments, discoveryOf } from './discovery.ts'
+import { discoveryOf, edsResourcesOf } from './discovery.ts'
 import { httpManager, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from './kinds.ts'
@@ -122,4 +122,4 @@ export const destinationClusters = ({ Service, Transparent, TLS }: SidecarConfig
 
 /** Returns the terminating gateway endpoints of each destination. */
 export const destinationEndpoints = ({ Transparent }: SidecarConfig): LoadAssignment[] =>
-  Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => assignments(Name, Endpoints))
+  Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => edsResourcesOf(Name, Endpoints))

@@ -66,7 +66,7 @@ export const fastDnsCluster = (dnsType: DnsDiscoveryType, load_assignment: LoadA
 })
 
 /** Returns a cluster's EDS resource; none for a DNS cluster, whose endpoints are inline. */
-export const assignments = (name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment[] =>
+export const edsResourcesOf = (name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment[] =>
   hasHostNames(endpoints) ? [] : [loadAssignment(name, endpoints)]
 
 const lbEndpointCache = new WeakMap<ResolvedEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()

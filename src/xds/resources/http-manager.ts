@@ -78,7 +78,7 @@ export const tcpProxyWithRetries = (statPrefix: string, destination: TcpDestinat
   tcpProxy(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
 
 /** Builds a route configuration that sends all requests to one cluster. */
-export const oneRoute = (
+export const singleClusterRoutes = (
   name: string,
   host: string,
   cluster: string,

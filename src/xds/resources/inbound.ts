@@ -12,7 +12,7 @@ import {
 } from '#mesh'
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { httpManager, oneRoute, tcpProxy } from './http-manager.ts'
+import { httpManager, singleClusterRoutes, tcpProxy } from './http-manager.ts'
 import { inboundManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
@@ -144,7 +144,7 @@ function publicFilters(
     statPrefix: PUBLIC_LISTENER,
     protocol: Protocol,
     routes: withRateLimits(
-      oneRoute(PUBLIC_LISTENER, PUBLIC_LISTENER, LOCAL_APP_CLUSTER, {
+      singleClusterRoutes(PUBLIC_LISTENER, PUBLIC_LISTENER, LOCAL_APP_CLUSTER, {
         ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
         ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
       }),

@@ -12,7 +12,7 @@ import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { tokenConditions } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import { allOfPermissions, INVALID_REQUEST, type Permission, requestsOf } from './request-conditions.ts'
+import { allOfPermissions, INVALID_REQUEST, type Permission, toRbacPermission } from './request-conditions.ts'
 import { hasHttpConditions } from './request-reader.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
@@ -140,7 +140,7 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
   const listed: Permission[] = []
   const excluded: Permission[] = []
   for (const permission of rule.Permissions) {
-    const matching = (grants: boolean) => requestsOf(permission.HTTP, grants, isNormalized)
+    const matching = (grants: boolean) => toRbacPermission(permission.HTTP, grants, isNormalized)
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
     if (tokens.length > 0) {

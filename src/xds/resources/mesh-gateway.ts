@@ -14,7 +14,7 @@ import {
   serverSni,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { assignments, discoveryOf, dnsDiscoveryType, fastDnsCluster } from './discovery.ts'
+import { discoveryOf, dnsDiscoveryType, edsResourcesOf, fastDnsCluster } from './discovery.ts'
 import { tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { instanceOutliers } from './outlier-detection.ts'
@@ -62,7 +62,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): Proxy
       ...remote.map((each) => remoteCluster(proxyConfig, each)),
       ...[...services, ...servers].map((each) => localCluster(proxyConfig, each)),
     ],
-    endpoints: clusters.flatMap(({ name, endpoints }) => assignments(name, endpoints)),
+    endpoints: clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
     listeners: proxyConfig.Binds.map((bind) => ({
       ...sniListener(bind, [...chains, { filters: bySni(LOCAL_STAT_PREFIX) }]),
       ...(isFreebind(bind, proxyConfig.Config) && { freebind: true }),

@@ -36,7 +36,7 @@ export const INVALID_REQUEST = has(READINGS.invalid)
  * @param isNormalized - whether Envoy normalizes paths. If not, the application gets the raw path, which counts as one
  *   more interpretation.
  */
-export function requestsOf(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
+export function toRbacPermission(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
   if (http === null) return { any: true }
   const rules = [
     ...pathRules(http, grants, isNormalized),

@@ -11,8 +11,8 @@ import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type 
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { loadBalancingConfig } from './clusters.ts'
-import { assignments, discoveryOf, dnsCluster, dnsDiscoveryType } from './discovery.ts'
-import { oneRoute, tcpProxyWithRetries } from './http-manager.ts'
+import { discoveryOf, dnsCluster, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
+import { singleClusterRoutes, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import { inboundManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
@@ -39,7 +39,7 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
   return {
     secrets: [...secretsOf(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(originationSecrets)],
     clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
-    endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : assignments(target.SNI, target.Endpoints))),
+    endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
     listeners: proxyConfig.Binds.map((bind) => ({
       ...sniListener(bind, [...chains, CLOSE_CHAIN]),
       traffic_direction: 'INBOUND',
@@ -92,7 +92,7 @@ function filtersOf(
  * not know their values.
  */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
-  ...oneRoute(cluster, cluster, cluster, {
+  ...singleClusterRoutes(cluster, cluster, cluster, {
     ...NO_TIMEOUTS,
     ...routeTimeout('timeout', service.RequestTimeoutMs),
     ...hashPolicies(service.LoadBalancer),

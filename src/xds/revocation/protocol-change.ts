@@ -7,7 +7,7 @@
 import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { enforcesIntentions, healthCheckResources, l4Clusters, OPEN_CONNECTIONS } from './tcp-close.ts'
+import { enforcesIntentions, healthCheckResources, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
 export interface LegacyConnections {
@@ -97,7 +97,7 @@ export function withLegacyClusters(
       ),
     })),
   })
-  const hasCheckListener = resources.listeners.some(({ name }) => name === OPEN_CONNECTIONS)
+  const hasCheckListener = resources.listeners.some(({ name }) => name === REVOCATION_LISTENER)
   const checkResources = hasCheckListener ? { listeners: [], routes: [] } : healthCheckResources(proxyConfig)
   return {
     ...resources,

@@ -27,7 +27,7 @@ import { addressOf, seconds } from '../resources/values.ts'
  * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
  * connections.
  */
-export const OPEN_CONNECTIONS = 'open_connections'
+export const REVOCATION_LISTENER = 'open_connections'
 /** The health check interval, which bounds how quickly connections close. */
 const HEALTH_CHECK_INTERVAL_MS = 500
 /** The port of the health check listener, unless the application uses it. */
@@ -162,10 +162,10 @@ function freePortOf(proxyConfig: EnforcingConfig): number {
 }
 
 const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener => ({
-  name: OPEN_CONNECTIONS,
+  name: REVOCATION_LISTENER,
   address,
   filter_chains: [
-    { filters: [httpManager({ statPrefix: OPEN_CONNECTIONS, protocol: 'http', routes: OPEN_CONNECTIONS })] },
+    { filters: [httpManager({ statPrefix: REVOCATION_LISTENER, protocol: 'http', routes: REVOCATION_LISTENER })] },
   ],
 })
 
@@ -182,7 +182,7 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
   ignore_health_on_host_removal: true,
   health_checks: [
     {
-      http_health_check: { path: pathOf(service), host: OPEN_CONNECTIONS },
+      http_health_check: { path: pathOf(service), host: REVOCATION_LISTENER },
       ...{
         interval: seconds(HEALTH_CHECK_INTERVAL_MS),
         no_traffic_interval: seconds(HEALTH_CHECK_INTERVAL_MS),
@@ -229,7 +229,7 @@ export function healthCheckRoutes(
     ],
   )
   return {
-    name: OPEN_CONNECTIONS,
+    name: REVOCATION_LISTENER,
     virtual_hosts: [
       {
         name: hash('sha256', JSON.stringify(rules)),
