@@ -47,13 +47,13 @@ test('certificateProblems() names the certificate, its expiry and the command th
     {
       Code: 'CERTIFICATE_ENDS',
       Message: 'Server certificate (setting "cert_file"): "server.dc2.consul" expires 2026-11-25T00:00:00.000Z',
-      Hint: "create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc dc2 -node '*'",
+      Hint: `create a new certificate with "hanse tls cert create -server -dc dc2 -node '*'", replace the files, then run "hanse reload"`,
     },
   ])
   const https = certificate(2, { kind: 'https', name: 'api.dc2' })
   const [api] = certificateProblems([https], CONTEXT)
   assert.match(api?.Message ?? '', /^HTTPS certificate \(setting "tls.https.cert_file"\): "api.dc2" expires /)
-  assert.match(api?.Hint ?? '', /hanse reload: hanse tls cert create -server -dc dc2 -additional-dnsname NAME$/)
+  assert.match(api?.Hint ?? '', /"hanse tls cert create -server -dc dc2 -additional-dnsname NAME", .* "hanse reload"$/)
   const root = certificate(-2, { kind: 'root', name: 'pri-1.consul.ca' })
   const [problem] = certificateProblems([root], CONTEXT)
   assert.match(problem?.Message ?? '', /^Mesh root certificate: "pri-1\.consul\.ca" expired 2026-11-21T/)

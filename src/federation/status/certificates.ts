@@ -53,17 +53,17 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   server: {
     title: 'Server certificate (setting "cert_file")',
     hint: ({ datacenter }) =>
-      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter} -node '*'`,
+      `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -node '*'", replace the files, then run "hanse reload"`,
   },
   https: {
     title: 'HTTPS certificate (setting "tls.https.cert_file")',
     hint: ({ datacenter }) =>
-      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter} -additional-dnsname NAME`,
+      `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -additional-dnsname NAME", replace the files, then run "hanse reload"`,
   },
   grpc: {
     title: 'gRPC certificate (setting "tls.grpc.cert_file")',
     hint: ({ datacenter }) =>
-      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter}`,
+      `create a new certificate with "hanse tls cert create -server -dc ${datacenter}", replace the files, then run "hanse reload"`,
   },
 }
 
