@@ -83,7 +83,7 @@ export const endpointError = errorTable({
     message: ({ operation, datacenter, remote }: { operation: string; datacenter: string; remote: string }) =>
       `Permission denied: only servers${datacenter === '*' ? '' : ` of datacenter "${datacenter}"`} may call ${operation}: ${remote} did not present such a server certificate`,
     hint: () =>
-      'a server certificate has the name server.<datacenter>.<domain>; create one with: hanse tls cert create -server',
+      'a server certificate must have the SAN server.<datacenter>.<domain>; create one with: hanse tls cert create -server',
   },
   PEER_NOT_FOUND: {
     status: 500,

@@ -72,7 +72,7 @@ const JOIN_KEYS: KeyTable = {
   start_join: used('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: used(
     'strings',
-    'Addresses of LAN members to join. The agent retries until a join succeeds and another member is still alive `retry_interval` later',
+    'Addresses of LAN members to join. The agent retries until a join succeeds. If no other member is alive after `retry_interval`, the agent resumes retrying',
   ),
   retry_interval: used('duration', 'Maximum backoff between `retry_join` attempts; the first retries come sooner', {
     default: 30_000,
