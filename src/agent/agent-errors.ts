@@ -22,7 +22,7 @@ export const agentError = errorTable({
   ETCD_CERTIFICATE: {
     status: 500,
     message: ({ host, reason }: { host: string; reason: string }) =>
-      `Cannot run an etcd member advertised at "${host}" (multiple servers store their data in a managed etcd): ${reason}`,
+      `Cannot run an etcd member advertised at "${host}" (a datacenter with multiple servers stores its data in a managed etcd): ${reason}`,
     hint: ({ host }: { host: string; reason: string }) =>
       `create a CA with \`hanse tls ca create\`, then create this server's certificate with \`hanse tls cert create -server -additional-ipaddress=${host}\` (or -additional-dnsname). To advertise another address, set store.etcd.advertise_host`,
   },
@@ -63,7 +63,7 @@ export const agentError = errorTable({
     message: ({ path }: { path: string }) =>
       `Cannot use data directory "${path}": it contains the Raft data of a Consul server, which Hanse cannot read (see docs/moving-from-consul.md)`,
     hint: () =>
-      'follow that page and give Hanse a separate data_dir. If this server has run Hanse before and the Consul data is no longer needed, move "raft" out of the directory',
+      'follow docs/moving-from-consul.md and give Hanse a separate data_dir. If this server has run Hanse before and the Consul data is no longer needed, move "raft" out of the data directory',
   },
   OTHER_DATA: {
     status: 500,
@@ -81,7 +81,7 @@ export const agentError = errorTable({
       return `Cannot serve datacenter "${facts.datacenter}": server "${facts.server}" (${facts.address}) has a store created at ${facts.since}, and ${own}: the two servers do not share a store`
     },
     hint: () =>
-      'multiple servers must share an etcd cluster: set bootstrap_expect = 3 on each server. First restart the server that has the data (it migrates the data), then restart the others. Alternatively, configure an external etcd in store.etcd.endpoints. This server’s existing data is not modified',
+      'multiple servers must share an etcd cluster: set bootstrap_expect = 3 on each server. First restart the server that has the data (that server migrates the data to etcd), then restart the others. Alternatively, configure an external etcd in store.etcd.endpoints. This server’s existing data is not modified',
   },
   UNKNOWN_USER: {
     status: 500,

@@ -183,7 +183,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
   'federation follow-primary': {
-    summary: 'Makes a secondary replicate from a rebuilt primary datacenter, replacing the data replicated so far',
+    summary: 'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
     load: () => import('./federation/follow-primary.ts'),
   },
   'federation import': {
@@ -251,7 +251,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./k8s/status.ts'),
   },
   'k8s troubleshoot': {
-    summary: 'Diagnoses whether a pod can call a service, and why',
+    summary: 'Diagnoses whether a pod can call a service, and if not, why',
     load: () => import('./k8s/troubleshoot.ts'),
   },
   'k8s uninstall': {
@@ -325,7 +325,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   'tls ca create': { summary: 'Creates a certificate authority (CA)', load: () => import('./tls/ca-create.ts') },
   'tls cert create': { summary: 'Creates a certificate signed by the CA', load: () => import('./tls/cert-create.ts') },
   'troubleshoot call': {
-    summary: 'Diagnoses whether one service can call another, and why',
+    summary: 'Diagnoses whether one service can call another, and if not, why',
     load: () => import('./troubleshoot/call.ts'),
   },
   'troubleshoot ports': {

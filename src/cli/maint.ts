@@ -52,7 +52,7 @@ async function change(agent: AgentApi, { flags, print }: CommandContext): Promis
 
 export const command: Command = {
   name: 'maint',
-  help: `Sets maintenance mode, which excludes a node or service from DNS and health query results. Without flags, lists what is in maintenance.`,
+  help: `Sets maintenance mode, which excludes a node or service from DNS and health query results. Without flags, shows whether the node or any of its services is in maintenance mode.`,
   flags: {
     ...CLIENT_FLAGS,
     enable: { kind: 'bool', help: 'Enable maintenance mode' },

@@ -14,8 +14,8 @@ export const command: Command = {
   name: 'validate',
   usage: '[flags of hanse agent] FILE or DIRECTORY...',
   help: `Loads the configuration and its certificates as \`hanse agent\` would, and reports any errors. Nothing is started. If you start the
-agent with flags, such as -server, pass them here too. If validation succeeds, an agent can start on this host, provided that its ports
-are free and its directories are writable.`,
+agent with flags, such as -server, pass them here too. If validation succeeds, an agent can start on this host, provided that the
+configured ports are free and the configured directories are writable.`,
   args: [1, Number.POSITIVE_INFINITY],
   flags: {
     'config-format': {

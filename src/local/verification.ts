@@ -158,7 +158,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   if (/^Denied/m.test(checked.output) && !(await call(at, options.signal)).answered) {
     options.print(`\nThe call from ${pair.join(' to ')} cannot be verified: no intention allows it any more.`)
     options.print(
-      `hint: allow the call, and start again. To allow the call, run: hanse intention create -replace '*' ${pair[1]}`,
+      `hint: allow the call, and start \`hanse up\` again. To allow the call, run: hanse intention create -replace '*' ${pair[1]}`,
     )
     return false
   }

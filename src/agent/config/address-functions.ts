@@ -82,7 +82,7 @@ const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
 
 function source(make: (entries: readonly NetworkAddress[]) => TemplateValue): AddressFunction {
   return (machine, args) => {
-    if (args.length > 0) throw new TemplateProblem('an address source takes no arguments')
+    if (args.length > 0) throw new TemplateProblem('an address lookup function takes no arguments')
     return make(entriesOf(machine))
   }
 }

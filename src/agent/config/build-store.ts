@@ -100,7 +100,7 @@ function validateManagedEtcd(reader: TreeReader, problem: StoreProblem): void {
     if (port < 1 || port > 65_535) problem(`store.etcd.${key}`, `${port} is not a valid port`)
   }
   if (ports.client_port === ports.peer_port) {
-    problem('store.etcd.peer_port', `${ports.peer_port} is also the client_port`)
+    problem('store.etcd.peer_port', `${ports.peer_port} is also the client_port; the two ports must differ`)
   }
   const host = reader.text('store.etcd.advertise_host')
   if (host !== '' && isIP(host) === 0 && !/^[a-z\d]([a-z\d.-]{0,251}[a-z\d])?$/i.test(host)) {

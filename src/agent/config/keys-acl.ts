@@ -18,7 +18,7 @@ export const ACL_KEYS: KeyTable = {
       'What a secondary does when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
       { default: 'extend-cache' },
     ),
-    token_ttl: used('duration', 'How long a token resolved by the primary is cached, with its policies and roles', {
+    token_ttl: used('duration', 'How long a token resolved by the primary is cached in a secondary, together with the token’s policies and roles', {
       default: 30_000,
     }),
     policy_ttl: used(
@@ -44,7 +44,7 @@ export const ACL_KEYS: KeyTable = {
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: used(
         'string',
-        'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates such a token at each start, in `recovery.token` in the data directory',
+        'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates a recovery token at each start, and writes that token to `recovery.token` in the data directory',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),

@@ -92,7 +92,7 @@ const DNS: KeyTable = {
   service_ttl: used('durations by name', 'TTL of service lookups, by service name; `*` matches all services', {
     reload: true,
   }),
-  only_passing: used('bool', 'Also exclude instances with status warning', {
+  only_passing: used('bool', 'Exclude instances with status warning from answers, in addition to critical instances', {
     default: DNS_DEFAULTS.onlyPassing,
     reload: true,
   }),
@@ -142,7 +142,7 @@ export const ADDRESS_KEYS: KeyTable = {
     },
   ),
   advertise_addr: used('string', 'Address advertised to other members of the datacenter', {
-    unset: 'bind_addr. If that is 0.0.0.0, the first private IPv4 address; if it is ::, the first public IPv6 address',
+    unset: 'bind_addr. If bind_addr is 0.0.0.0, the first private IPv4 address; if bind_addr is ::, the first public IPv6 address',
   }),
   advertise_addr_wan: used('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
   translate_wan_addrs: used(

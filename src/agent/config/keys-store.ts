@@ -9,7 +9,7 @@ export const STORE_KEYS: KeyTable = {
       unset:
         '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. A data directory with existing data keeps its engine',
     }),
-    etcd: section('An external etcd cluster that you operate, or a managed etcd with one member next to each server', {
+    etcd: section('etcd settings: either for an external cluster that you operate, or for a managed etcd, which runs one member next to each server', {
       endpoints: used('strings', 'Client URLs of an external etcd. If omitted, each server runs a managed etcd member'),
       prefix: used('string', 'Key prefix for this datacenter', { unset: '"hanse/<datacenter>/"' }),
       ca_file: used('string', 'CA certificate of the external etcd (PEM)'),

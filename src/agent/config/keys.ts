@@ -60,7 +60,7 @@ const AUTOPILOT_KEYS: KeyTable = {
       }),
       server_stabilization_time: used(
         'duration',
-        'How long a server must be alive, or failed, without interruption before autopilot treats it as such',
+        'How long a server must be alive, or failed, without interruption before autopilot acts on that status',
         { default: 10_000 },
       ),
       ...known('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
@@ -72,7 +72,7 @@ const JOIN_KEYS: KeyTable = {
   start_join: used('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: used(
     'strings',
-    'Addresses of LAN members to join. The agent retries until a join succeeds. If no other member is alive after `retry_interval`, the agent resumes retrying',
+    'Addresses of LAN members to join. The agent retries until a join succeeds. If no other member is alive one `retry_interval` after that join, the agent resumes retrying',
   ),
   retry_interval: used('duration', 'Maximum backoff between `retry_join` attempts; the first retries come sooner', {
     default: 30_000,
@@ -154,7 +154,7 @@ const LIMIT_KEYS: KeyTable = {
   limits: section('Limits', {
     http_max_conns_per_client: used(
       'int',
-      'Maximum HTTP connections, and maximum gRPC connections, per client address; 0 means no limit',
+      'Maximum number of HTTP connections, and separately of gRPC connections, per client address; 0 means no limit',
       {
         default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
       },
@@ -188,8 +188,8 @@ const LIMIT_KEYS: KeyTable = {
     }),
     reader_threads: used(
       'int',
-      'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables them. If set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer start if memory is short',
-      { unset: 'one per additional core, up to 15, while cached reads keep the server busy' },
+      'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables worker threads. If this key is set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer workers start if memory is low',
+      { unset: 'one per CPU core beyond the first, up to 15, running only while cached reads keep the server busy' },
     ),
     http_fast_path: used(
       'bool',
@@ -216,7 +216,7 @@ const LIMIT_KEYS: KeyTable = {
 const CHECK_SETTINGS: KeyTable = {
   check_update_interval: used(
     'duration',
-    'Minimum interval between catalog updates for a check whose output has changed but whose status has not',
+    'Minimum interval between catalog updates for a check when only its output has changed, not its status',
     { default: 300_000 },
   ),
   check_output_max_size: used('int', 'Maximum size of the stored check output, in bytes; at most 32768', {
@@ -228,7 +228,7 @@ const CHECK_SETTINGS: KeyTable = {
     'Also allow script checks registered through the HTTP API. Anyone who can register a check can then run arbitrary commands as the agent’s user',
     { default: false },
   ),
-  enable_agent_tls_for_checks: used('bool', 'TLS checks present the `tls.internal_rpc` certificate and trust its CA', {
+  enable_agent_tls_for_checks: used('bool', 'Make health checks that use TLS present the `tls.internal_rpc` certificate and trust the `tls.internal_rpc` CA', {
     default: false,
   }),
   discard_check_output: used('bool', 'Do not store check output', { default: false, reload: true }),

@@ -198,7 +198,7 @@ function validateFederation(rules: ValidationContext): void {
       `"${config.nodeName}" must not contain "." when ${flag.replaceAll('"', '')} is set, because mesh gateways route by node name`,
     )
   }
-  if (config.ports.serfWan === -1) conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled')
+  if (config.ports.serfWan === -1) conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled, but WAN federation requires it')
   if (!isPrimary && config.primaryGateways.length === 0) {
     warnings.push(
       `"primary_gateways" is empty: datacenter "${config.datacenter}" cannot find its primary "${config.primaryDatacenter}"`,
@@ -224,7 +224,7 @@ function validateAutoEncrypt(rules: ValidationContext): void {
     conflict(
       rules,
       '"auto_encrypt.allow_tls"',
-      `client agents connect to the servers over TLS, but "tls.internal_rpc.${key}" is empty`,
+      `client agents must connect to the servers over TLS, but "tls.internal_rpc.${key}" is empty`,
     )
   }
   if (verifyIncoming) return

@@ -27,7 +27,7 @@ export const servicesError = errorTable({
     status: 500,
     message: ({ name }: { name: string }) =>
       `Cannot load "${name}": it has a script check, but this agent was started without "enable_local_script_checks"`,
-    hint: () => 'restart the agent: this setting cannot be reloaded',
+    hint: () => 'restart the agent: "enable_local_script_checks" cannot be reloaded',
   },
   SIDECAR_PORTS_USED_UP: {
     status: 500,
@@ -56,7 +56,7 @@ export const servicesError = errorTable({
   TOO_MANY_CHECKS: {
     status: 400,
     message: ({ service, checks, limit }: { service: string; checks: number; limit: number }) =>
-      `Cannot register checks for service "${service}": it would have ${checks} checks, and the limit is ${limit}`,
+      `Cannot register checks for service "${service}": the service would have ${checks} checks, and the limit is ${limit}`,
     hint: () => 'combine several checks into one, or split the service',
   },
   NESTED_SIDECAR: {

@@ -79,7 +79,7 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
   const etcd = etcdRecordState(dataDir)
   if (configured.kind === 'sqlite' && etcd !== 'none' && !hasEmbedded) {
     if (configured.chosen) throw agentError('DATA_ELSEWHERE', { kept: join(dataDir, 'etcd'), configured: embedded })
-    log.info('this server has existing data in the managed etcd, which it will continue to use', { dataDir })
+    log.info('this server has existing data in the managed etcd and will continue to use that etcd', { dataDir })
     return { store: configured.member }
   }
   if (configured.kind !== 'own-etcd' || !hasEmbedded) return { store: configured }

@@ -51,7 +51,7 @@ export const create: Command = {
 
 export const update: Command = {
   name: 'acl role update',
-  help: 'Adds the given policies and identities to the existing ones. With -no-merge, replaces the existing ones.',
+  help: 'Adds the given policies and identities to the role. With -no-merge, replaces the existing policies and identities of the role.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,

@@ -29,7 +29,7 @@ const ACCESSOR: FlagSpecs = {
   'accessor-id': {
     kind: 'string',
     value: 'id',
-    help: 'Accessor ID or unique prefix of the token; "anonymous" selects the anonymous token',
+    help: 'Accessor ID, or a unique prefix of the accessor ID, of the token; "anonymous" selects the anonymous token',
   },
   id: { kind: 'string', value: 'id', help: 'Older name of -accessor-id' },
 }
@@ -56,7 +56,7 @@ const printToken = (context: CommandContext, token: ACLToken) =>
 export const bootstrap: Command = {
   name: 'acl bootstrap',
   usage: '[FILE]',
-  help: 'To choose the secret ID of the bootstrap token, pass it in FILE, or use - to read it from standard input.',
+  help: 'To choose the secret ID of the bootstrap token, pass a FILE that contains the ID, or - to read the ID from standard input.',
   args: [0, 1],
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   async run(context) {
@@ -144,7 +144,7 @@ function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLT
 
 export const update: Command = {
   name: 'acl token update',
-  help: 'The given policies, roles or identities replace the existing ones of the same kind. To add to them instead, use the -append-… or -merge-… flags.',
+  help: 'The given policies, roles or identities replace the token’s existing ones of the same kind. To keep the existing ones too, use the -append-… or -merge-… flags.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,

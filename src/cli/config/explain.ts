@@ -33,7 +33,7 @@ export const command: Command = {
   name: 'config explain',
   usage: 'SERVICE',
   help: `Shows the routes, splits, redirects, failover, subsets and timeouts of a service as a tree. Each line ends with the config
-entry that sets it. A line without a config entry shows a default.`,
+entry that defines the line's setting. A line without a config entry shows a default.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
@@ -41,7 +41,7 @@ entry that sets it. A line without a config entry shows a default.`,
     from: {
       kind: 'string',
       value: 'service',
-      help: 'Downstream service that makes the call; also shows the upstream settings of that service',
+      help: 'Downstream service that makes the call; the output then includes the downstream service’s upstream settings',
     },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },

@@ -94,7 +94,7 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'prometheus-backend-port': {
       kind: 'number',
       value: 'port',
-      help: 'Local port of a server for merged metrics; Envoy forwards scrapes of envoy_prometheus_bind_addr to this port',
+      help: 'Local port of a server for merged metrics. Envoy forwards the scrape requests that arrive at envoy_prometheus_bind_addr to this port',
     },
     'prometheus-service-metrics-url': {
       kind: 'string',

@@ -26,7 +26,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'Service ID of the registered sidecar, or the ID to register a gateway under (default: its service name)',
+      help: 'Service ID of the registered sidecar, or the ID to register a gateway under (default: the gateway’s service name)',
     },
     check: {
       kind: 'bool',
@@ -46,7 +46,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     'bind-address': {
       kind: 'string',
       value: 'host:port',
-      help: 'Address to listen on (default: the LAN address, plus the WAN address if it belongs to this host)',
+      help: 'Address to listen on (default: the LAN address; the WAN address is added if it belongs to this host)',
     },
     'drain-timeout': {
       kind: 'string',

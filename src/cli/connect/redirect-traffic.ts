@@ -122,7 +122,7 @@ the first.`,
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'ID of the registered sidecar. The proxy ports are read from its registration, and its metrics, check and exposed-path ports are not redirected',
+      help: 'ID of the registered sidecar, whose proxy ports are read from its registration. The ports for metrics, health checks and exposed paths are not redirected',
     },
     'node-name': {
       kind: 'string',

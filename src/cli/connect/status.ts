@@ -50,7 +50,7 @@ function pretty(found: ProxiesReply): string {
 export const command: Command = {
   name: 'connect status',
   help: `Lists Envoy proxies and built-in sidecars, with the server that configures each of them. If Envoy rejects an xDS update (NACK),
-it keeps its previous configuration. The table then shows "refused" instead of "taken", and Envoy's error appears below the table.`,
+Envoy keeps its previous configuration. The table then shows "refused" instead of "taken", and Envoy's error appears below the table.`,
   exits: { 1: 'an Envoy rejected its configuration, or a server did not respond' },
   flags: {
     ...API_FLAGS,

@@ -21,14 +21,14 @@ needed. To continue with the new primary, run this command in the secondary with
 The new primary's policies, roles, global tokens, config entries and certificates then replace the secondary's, and objects that
 the primary lacks are deleted. Local tokens are kept, except those that would gain permissions because a deny rule was deleted.
 
-A standalone datacenter or former primary that becomes a secondary also waits for this command. With -keep, the objects created in
-this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The permissions that they
-grant remain limited to this datacenter. This datacenter's management tokens are not migrated, so use the primary's management tokens
-afterwards.
+A standalone datacenter or former primary that becomes a secondary also waits for this command before replicating. With -keep, the
+objects created in this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The
+permissions that these objects grant remain limited to this datacenter. This datacenter's management tokens are not migrated, so use
+the primary's management tokens afterwards.
 
 With ACLs enabled, use a token with operator:write that this datacenter can resolve locally. Tokens known only to the primary are
-not accepted until this command has run. Alternatively, use the recovery token of the server that you call. That server stores it
-in its data directory, in the file recovery.token. If you use -keep, or if an earlier run with -keep already wrote objects to the
+not accepted until this command has run. Alternatively, use the recovery token of the server that you call. That server stores the
+token in its data directory, in the file recovery.token. If you use -keep, or if an earlier run with -keep already wrote objects to the
 primary, -primary-token-file must name a file containing a token with write access in the primary.`,
   args: [1, 1],
   flags: {

@@ -11,7 +11,7 @@ import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
 
 const WARNING = `The federation secret contains the CA private key, the gossip encryption key and, if provided, the replication token.
-Anyone who has it can join the federation as a server. Delete the file after you import it.`
+Anyone who has the secret can join the federation as a server. Delete the file after you import it.`
 
 export const command: Command = {
   name: 'federation secret',

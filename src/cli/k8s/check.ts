@@ -7,9 +7,9 @@ import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
-  help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether its Envoy is connected to a server, accepts
-its xDS configuration, and matches the sidecar that new pods get. Also finds pods that request injection but have no sidecar.
-Suggests a fix for each problem.`,
+  help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether the pod's Envoy is connected to a server, accepts
+its xDS configuration, and matches the sidecar that would be injected into new pods. Also finds pods that request injection but have
+no sidecar. Suggests a fix for each problem.`,
   exits: { 1: 'a problem was found' },
   flags: {
     ...CLUSTER_FLAGS,

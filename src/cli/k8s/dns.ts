@@ -7,7 +7,7 @@ import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 export const command: Command = {
   name: 'k8s dns',
   help: `Configures the cluster's DNS (CoreDNS or kube-dns) to forward queries for names such as api.virtual.dc2.consul to the datacenter's
-Hanse servers. CoreDNS may take a minute to load the change, and it serves stale answers only if no Hanse server responds. The command
+Hanse servers. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The command
 fails if another server block in the Corefile already handles the domain, or if NodeLocal DNSCache does not pass the queries to CoreDNS.
 To revert the change, run \`hanse k8s uninstall\`.`,
   flags: CLUSTER_FLAGS,

@@ -99,7 +99,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     redirector: {
       kind: 'string',
       value: 'address',
-      help: 'Address of the node’s redirector, which sets up traffic redirection for pods that lack the privileges to do so',
+      help: 'Address of the node’s redirector, which sets up traffic redirection on behalf of unprivileged pods',
     },
     'redirector-port': { kind: 'number', value: 'port', help: 'Port of the redirector' },
     'exclude-inbound-port': {

@@ -10,7 +10,7 @@ import { logOutput } from '../log-output.ts'
 
 export const command: Command = {
   name: 'k8s redirector',
-  help: `Redirects the traffic of injected pods to their sidecars, for clusters that do not grant pods the necessary privileges
+  help: `Redirects the traffic of injected pods to their sidecars, for clusters that do not grant pods the privileges to redirect their own traffic
 (\`connectInject.cni.enabled\`). The Helm chart runs this command on every node, with access to the node's processes and network namespaces.`,
   flags: {
     node: { kind: 'string', value: 'name', help: 'Name of the Kubernetes node that the redirector runs on (required)' },

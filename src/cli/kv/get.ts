@@ -71,7 +71,7 @@ async function printOne(agent: AgentApi, key: string, query: Query, context: Com
 export const command: Command = {
   name: 'kv get',
   usage: '[KEY or PREFIX]',
-  help: 'Prints the value of a key. With -recurse, prints all entries with the prefix. With -keys, prints only their keys.',
+  help: 'Prints the value of a key. With -recurse, treats the key as a prefix and prints all entries with the prefix. With -keys, prints only the keys of those entries.',
   args: [0, 1],
   flags: {
     ...API_FLAGS,

@@ -46,7 +46,7 @@ export const command: Command = {
   usage: 'PREFIX COMMAND...',
   help: `Acquires a lock at PREFIX in the key/value store, or a semaphore slot if -n is greater than 1, and runs COMMAND with
 CONSUL_LOCK_HELD=true in its environment. COMMAND is terminated if the lock is lost, the agent stops responding, or \`hanse lock\` is
-stopped. COMMAND then receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must use the same -n.`,
+stopped. COMMAND then receives SIGTERM, and SIGKILL five seconds later. All clients that lock the same prefix must use the same -n.`,
   args: [2, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
@@ -57,7 +57,7 @@ stopped. COMMAND then receives SIGTERM, and SIGKILL five seconds later. All clie
     'monitor-retry': {
       kind: 'number',
       value: 'count',
-      help: `Consecutive agent errors to tolerate, one second apart, before the lock is considered lost (default: ${DEFAULT_RETRIES})`,
+      help: `Number of consecutive agent errors to tolerate before the lock is considered lost; retries are one second apart (default: ${DEFAULT_RETRIES})`,
     },
     n: { kind: 'number', value: 'holders', help: 'Maximum number of concurrent holders (default: 1)' },
     name: { kind: 'string', value: 'text', help: 'Session name (default: derived from COMMAND and PREFIX)' },

@@ -79,7 +79,7 @@ export const setConfig: Command = {
     'server-stabilization-time': {
       kind: 'string',
       value: 'duration',
-      help: 'How long a server must be continuously dead or alive before autopilot treats it as such',
+      help: 'How long a server’s status (alive or failed) must be stable before autopilot acts on that status',
     },
     cas: { kind: 'bool', help: 'Check-and-set: fail if the configuration was changed concurrently' },
   },
