@@ -29,7 +29,7 @@ const ACCESSOR: FlagSpecs = {
   'accessor-id': {
     kind: 'string',
     value: 'id',
-    help: 'Accessor ID, or a unique prefix of the accessor ID, of the token; "anonymous" selects the anonymous token',
+    help: 'Accessor ID (or unique ID prefix) of the token; "anonymous" selects the anonymous token',
   },
   id: { kind: 'string', value: 'id', help: 'Older name of -accessor-id' },
 }
