@@ -87,7 +87,7 @@ function checkBindName(rule: ACLBindingRule, schema: IdentitySchema): void {
   const bindType = bindTypeOf(rule)
   if (rule.BindName === '') throw invalid('no BindName is set')
   if (bindType !== 'templated-policy' && rule.BindVars !== null && rule.BindVars.Name !== '') {
-    throw invalid(`BindVars are for the bind type "templated-policy": bind type is "${bindType}"`)
+    throw invalid(`BindVars can only be set for the bind type "templated-policy", but the bind type is "${bindType}"`)
   }
   const variables = new Map(schema.variables.map((name) => [name, PLACEHOLDER_VALUE]))
   try {

@@ -72,7 +72,7 @@ export const caError = errorTable({
   CA_TOO_MANY_ROOTS: {
     status: 500,
     message: ({ limit }: { limit: number }) => `cannot rotate the root certificate: ${limit} roots are still trusted`,
-    hint: () => 'an old root is removed after twice the leaf TTL, counted from its rotation: try again then',
+    hint: () => 'an old root is removed once twice the leaf TTL has passed since it was rotated out: try again then',
   },
   CA_NO_KEY: {
     status: 500,

@@ -34,7 +34,7 @@ function idOfAuthority(pem: string): string {
 export function checkedRoots(roots: RootsResponse): readonly CARoot[] {
   const rows = roots.Roots ?? []
   const bad = (reason: string) => caError('CA_BAD_STATE', { reason: `the primary's roots: ${reason}` })
-  if (rows.length > 2 * MAX_ROOTS) throw bad(`more than ${2 * MAX_ROOTS}`)
+  if (rows.length > 2 * MAX_ROOTS) throw bad(`there are more than ${2 * MAX_ROOTS} roots`)
   for (const { ID, RootCert, IntermediateCerts } of rows) {
     const id = idOfAuthority(RootCert)
     if (id !== ID) throw bad(`the certificate of "${ID}" is ${id}`)

@@ -204,7 +204,7 @@ function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContex
   const clusterId = roots.TrustDomain.slice(0, -'.consul'.length)
   const effects: CAEffect[] = []
   if (state.clusterId !== '' && state.clusterId !== clusterId) {
-    const text = `the primary's trust domain is now "${roots.TrustDomain}", it was "${trustDomainOf(state.clusterId)}"`
+    const text = `the primary's trust domain is now "${roots.TrustDomain}", but was previously "${trustDomainOf(state.clusterId)}"`
     effects.push({ kind: 'log', level: 'warn', text })
   }
   const activeChanged = activeRootOf(state.primaryRoots)?.ID !== roots.ActiveRootID
@@ -322,7 +322,7 @@ const LATE_INTERMEDIATE_WARNING =
   "the new intermediate certificate was already past half of its lifetime on arrival: the local clock is ahead of the primary's, or the root expires soon"
 const INACTIVE_ROOT_ERROR = 'the primary signed the intermediate certificate with a root that is not its active one'
 const ROOT_FORBIDS_INTERMEDIATES_ERROR =
-  'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
+  'the root certificate of the primary allows no intermediate CA (pathlen:0): set a different root in the primary with "hanse connect ca set-config"'
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
 /**

@@ -394,7 +394,7 @@ export class Endpoints {
       own: false,
     })
     if (verified === undefined)
-      throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the primary that this datacenter replicated from' })
+      throw endpointError('TOKEN_NOT_CHECKED', { reason: 'the responding cluster is not the primary that this datacenter replicated from' })
     return verified.bytes
   }
 

@@ -55,7 +55,7 @@ export const endpointError = errorTable({
     status: 409,
     message: ({ primary }: { primary: string }) =>
       `Cannot follow primary "${primary}" yet: its data set has changed since the command was issued`,
-    hint: () => 'check whether the primary has lost its data; to follow it anyway, repeat the command',
+    hint: () => 'check whether the primary has lost its data; to replicate from this primary anyway, repeat the command',
   },
   PRIMARY_REFUSES: {
     status: 403,
@@ -69,12 +69,12 @@ export const endpointError = errorTable({
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>
       `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_SHOWN_BEFORE_DELETE)}`,
     hint: () =>
-      'update these objects in the primary as needed, then repeat the command without -keep; nothing is deleted locally until then',
+      'update these objects in the primary as needed, then repeat the command without -keep; no local data is deleted until you repeat the command',
   },
   KEEP_UNFINISHED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>
-      `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished, and local tokens depend on the objects that it preserves`,
+      `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished, and local tokens depend on the objects that -keep preserves`,
     hint: () =>
       'repeat the command with -keep. If you repeat it without -keep, local tokens lose the policies and roles that exist only in this datacenter, and tokens that would lose a deny rule are deleted',
   },
@@ -116,7 +116,7 @@ export const endpointError = errorTable({
     status: 409,
     message: ({ what, index, over }: { what: string; index: number; over: number }) =>
       `Cannot write ${what} over index ${over}: ${index === 0 ? 'it does not exist' : `its current index is ${index}`}`,
-    hint: () => 'read it again and reapply the change to the current version',
+    hint: () => 'read the object again and reapply the change to the current version',
   },
   REMOTE_ERROR: { status: 500, message: ({ text }: { text: string }) => text },
   REMOTE_REFUSED: { status: 403, message: ({ text }: { text: string }) => text },

@@ -43,7 +43,7 @@ export const federationError = errorTable({
     /** `known` is empty if the primary has the same cluster ID but different data. */
     message: ({ datacenter, known, found }: { datacenter: string; known: string; found: string }) =>
       known === ''
-        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that`
+        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that store was reinitialized`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
       `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
@@ -57,7 +57,7 @@ export const federationError = errorTable({
     status: 500,
     message: () => 'Cannot replicate from the primary: the responding server has lost its connection to the store',
     hint: () =>
-      'to check that all servers in the primary can reach the store, run there: hanse operator autopilot state',
+      'to check that all servers in the primary can reach the store, run in the primary: hanse operator autopilot state',
   },
   OWN_DATA: {
     status: 500,
@@ -79,13 +79,13 @@ export const federationError = errorTable({
     status: 501,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot get the federation status of datacenter "${datacenter}": its servers run Consul`,
-    hint: () => 'query a Hanse datacenter instead: each one reports whether it can reach the Consul datacenter',
+    hint: () => 'query a Hanse datacenter instead: its status shows whether the Consul datacenter is reachable',
   },
   PROXIES_OF_CONSUL: {
     status: 501,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot list the proxies of datacenter "${datacenter}": its servers run Consul`,
-    hint: () => 'to query Envoy directly, run on its host: hanse troubleshoot upstreams',
+    hint: () => "to query Envoy directly, run on the proxy's host: hanse troubleshoot upstreams",
   },
   SECRET_NOT_A_MANIFEST: {
     status: 400,

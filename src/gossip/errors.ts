@@ -25,7 +25,7 @@ export const gossipError = errorTable({
     status: 500,
     message: ({ path, reason }: { path: string; reason: string }) =>
       `Failed to read gossip keyring "${path}": ${reason}`,
-    hint: () => 'the file must be a JSON array of base64 keys with the primary key first; fix it or delete it',
+    hint: () => 'the file must be a JSON array of base64 keys with the primary key first; fix or delete the file',
   },
   GOSSIP_DATA_DIR: {
     status: 500,

@@ -159,7 +159,7 @@ class GossipThread {
       const keyring = await loadKeyring(keyringPath, keyrings[name])
       if (keyringPath && keyrings[name]?.some((key) => !keyring?.has(key))) {
         const message =
-          'the gossip key in "encrypt" is ignored, because the data directory has a keyring without that key. To switch to that key, run: hanse keyring -install KEY, then hanse keyring -use KEY. After a rotation, set "encrypt" to the key in use'
+          'the gossip key in "encrypt" is ignored, because the data directory has a keyring without that key. To switch to that key, run: hanse keyring -install KEY, then hanse keyring -use KEY. If the gossip key was rotated, set "encrypt" to the key in use'
         this.#post({ kind: 'log', pool: name, level: 'warn', message, fields: { keyring: keyringPath } })
       }
       const dependencies = { clock: systemClock, onError }

@@ -52,7 +52,7 @@ export const kubernetesError = errorTable({
     message: ({ secret, key }: { secret: string; key: string }) =>
       key === '' ? `Secret "${secret}" not found` : `Secret "${secret}" has no key "${key}"`,
     hint: ({ secret }: { secret: string }) =>
-      `the Helm values refer to it: create "${secret}" in the release's namespace`,
+      `the Helm values refer to this Secret: create "${secret}" in the release's namespace`,
   },
   CA_KEY_LOST: {
     status: 500,
@@ -74,8 +74,8 @@ export const kubernetesError = errorTable({
       `Key "${key}" in Secret "${secret}" differs from the gossip key that the servers use: a new server could not join`,
     hint: ({ secret, key, isReceived }: { secret: string; key: string; isReceived: boolean }) =>
       isReceived
-        ? 'apply the federation secret from the primary again; if it is unchanged, switch the servers to its key: "hanse keyring -install", then "-use"'
-        : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to use a different key, rotate it with "hanse keyring" first`,
+        ? 'apply the federation secret from the primary again; if the key is still different, switch the servers to the key in the secret: "hanse keyring -install", then "-use"'
+        : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to use a different key, first rotate the gossip key with "hanse keyring"`,
   },
   GOSSIP_KEY_UNKNOWN: {
     status: 500,
@@ -101,7 +101,7 @@ export const kubernetesError = errorTable({
   LOGINS_UNCHECKED: {
     status: 500,
     message: ({ primary, secondary, reason }: { primary: string; secondary: string; method: string; reason: string }) =>
-      `Components in datacenter "${secondary}" cannot log in: the servers of primary "${primary}" failed to verify a token with its Kubernetes API: ${reason}`,
+      `Components in datacenter "${secondary}" cannot log in: the servers of primary "${primary}" failed to verify a token with the secondary's Kubernetes API: ${reason}`,
     hint: ({ secondary, method }: { secondary: string; method: string }) =>
       `set global.federation.k8sAuthMethodHost in "${secondary}" to a URL of its Kubernetes API that the primary's pods can reach; if "${secondary}" has been decommissioned, delete auth method "${method}"`,
   },
@@ -176,7 +176,7 @@ export const kubernetesError = errorTable({
     status: 403,
     message: ({ reason }: { reason: string }) => `The pod is not registered: ${reason}`,
     hint: () =>
-      'rename its service or, with ACLs, run it with a ServiceAccount of the same name that matches connectInject.aclBindingRuleSelector',
+      "rename the pod's service. With ACLs, you can instead run the pod with a ServiceAccount of the same name as the service, provided that the ServiceAccount matches connectInject.aclBindingRuleSelector",
   },
   ACL_NAME_TAKEN: {
     status: 409,

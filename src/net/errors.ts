@@ -55,7 +55,7 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial) => `cannot connect to ${to(facts)}: connection refused`,
-    hint: () => "nothing is listening at that address: compare it with the server's or gateway's listen address",
+    hint: () => "nothing is listening at that address: compare the address with the server's or gateway's listen address",
   },
   DIAL_TIMEOUT: {
     status: 500,
@@ -99,7 +99,7 @@ export const netError = errorTable({
     mayRepeat: true,
     message: (facts: Dial & { name: string; names: string }) =>
       `cannot connect to ${to(facts)}: its certificate is not for "${facts.name}" but for ${facts.names}`,
-    hint: () => 'servers need the names server.<dc>.<domain> and <node>.server.<dc>.<domain> in their certificate',
+    hint: () => 'a server certificate must have the SANs server.<dc>.<domain> and <node>.server.<dc>.<domain>',
   },
   DIAL_REJECTED: {
     status: 500,

@@ -25,7 +25,7 @@ export const snapshotError = errorTable({
     status: 400,
     message: ({ what, found, known }: { what: string; found: number; known: number }) =>
       `Cannot read snapshot: it has ${what} ${found}, but this version of Hanse supports up to ${known}`,
-    hint: () => 'Use the version of Hanse that created it, or a newer one',
+    hint: () => 'Use the version of Hanse that created the snapshot, or a newer version',
   },
   SNAPSHOT_TOO_LARGE: {
     status: 413,
@@ -37,7 +37,7 @@ export const snapshotError = errorTable({
     message: ({ found, datacenter }: { found: string; datacenter: string }) =>
       `Cannot restore snapshot: it is from datacenter "${found}", but this is "${datacenter}"`,
     hint: ({ found }: { found: string; datacenter: string }) =>
-      `Restore it in "${found}" (-datacenter), or give this datacenter that name`,
+      `Restore the snapshot in "${found}" (-datacenter), or rename this datacenter to match the snapshot`,
   },
   SNAPSHOT_UNREADABLE: {
     status: 400,

@@ -191,7 +191,7 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
     clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0),
   )
   if (lacking) {
-    const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although some exist`
+    const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although healthy instances exist`
     const Hint = `the sidecar's token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
     return [
       broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),

@@ -16,7 +16,7 @@ const definitionOf = (name: string) =>
 function registerRemedy(name: string, datacenter: string) {
   const file = `${name.replaceAll(/[^\w.-]/g, '-')}.json`
   return {
-    Hint: `in ${datacenter}, write this to ${file}, with the port of the service: ${definitionOf(name)}`,
+    Hint: `in ${datacenter}, write this service definition to ${file}, with the actual port of the service: ${definitionOf(name)}`,
     Command: `hanse services register ${file}`,
   }
 }
@@ -158,7 +158,7 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
 function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
   const id = Service?.Proxy.DestinationServiceID || name
   return broken('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
-    Hint: "start the proxy on that node; if it is already running, the proxy's log shows why it gets no configuration",
+    Hint: "start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration",
     Command: startCommand(id),
   })
 }

@@ -125,7 +125,7 @@ function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string,
   if (known.length === 0) {
     if (gateways.isPartial) return unknown('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
-      const text = `${datacenter} has not learned the mesh gateways of ${of}`
+      const text = `${datacenter} has not received the addresses of the mesh gateways of ${of}`
       return broken('gateway', text, { Command: 'hanse federation status' })
     }
     return broken('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })

@@ -89,7 +89,7 @@ function readName(message: Buffer, start: number): { labels: string[]; end: numb
     const length = message[at]
     if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return { labels, end: at + 1 }
-    if (length > MAX_LABEL_BYTES) throw malformed('a name is compressed or has a label above 63 bytes')
+    if (length > MAX_LABEL_BYTES) throw malformed('a name is compressed or has a label longer than 63 bytes')
     if (at + 1 + length - start >= MAX_NAME_BYTES) throw malformed('a name is longer than 255 bytes')
     if (at + 1 + length > message.length) throw malformed('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
@@ -129,7 +129,7 @@ function skipName(message: Buffer, start: number): number {
     if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return at + 1
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) return at + 2
-    if (length > MAX_LABEL_BYTES) throw malformed('a label above 63 bytes')
+    if (length > MAX_LABEL_BYTES) throw malformed('a label is longer than 63 bytes')
     at += 1 + length
   }
 }

@@ -99,7 +99,7 @@ export function derItems(bytes: Buffer): DerItem[] {
     if (first === undefined) throw x509Error('X509_BAD_DER', { reason: 'truncated header' })
     const lengthSize = first < 0x80 ? 0 : first & 0x7f
     if (first === 0x80 || lengthSize > 4)
-      throw x509Error('X509_BAD_DER', { reason: 'a length has a form that DER does not allow' })
+      throw x509Error('X509_BAD_DER', { reason: 'a length is encoded in a form that DER does not allow' })
     if (at + 2 + lengthSize > bytes.length) throw x509Error('X509_BAD_DER', { reason: 'truncated length' })
     const length = lengthSize === 0 ? first : bytes.readUIntBE(at + 2, lengthSize)
     const start = at + 2 + lengthSize

@@ -44,11 +44,11 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   intermediate: {
     title: 'Mesh intermediate certificate',
     hint: ({ primaryDatacenter }) =>
-      `datacenter "${primaryDatacenter}" renews this certificate on request: check that the datacenter is reachable, and check the log for errors`,
+      `datacenter "${primaryDatacenter}" must sign the renewed certificate: check that the datacenter is reachable, and check the log for errors`,
   },
   leaf: {
     title: 'Service certificate',
-    hint: () => "it should have been renewed: check this agent's log for leaf certificate signing errors",
+    hint: () => "the certificate should have been renewed automatically: check this agent's log for leaf certificate signing errors",
   },
   server: {
     title: 'Server certificate (setting "cert_file")',

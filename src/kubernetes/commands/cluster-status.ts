@@ -123,7 +123,7 @@ async function controllerFindings(
   if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
     'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
-  const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; the controller catches up on all changes once it is running`
+  const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; once the controller is running, it reconciles all missed changes`
   return [{ level: 'problem', what, text, hint, since: since ?? '' }, ...wrong]
 }
 

@@ -65,7 +65,7 @@ function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
     hint: why?.startsWith(MOUNT_FAILURE_PREFIX)
-      ? `once the Secret or volume exists, the pod starts within two minutes; to start it immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
+      ? `once the Secret or volume exists, the pod starts within two minutes; to start the pod immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
       : `to find the cause, run kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
     ...(since === undefined ? {} : { since }),
   }

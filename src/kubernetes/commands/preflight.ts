@@ -267,7 +267,7 @@ async function checkUpgrade(
     { settings: next.settings, servers: changed.spec.replicas },
     restarts,
   )
-  const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current ones'
+  const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current values'
   const losses = upgradeLosses(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
@@ -344,7 +344,7 @@ async function checkApiUrl(host: string, tools: ClusterTools): Promise<Finding> 
     await promise
     return ok(
       what,
-      `${host} is this cluster's API server when tested from this machine; the primary's pods must be able to reach it too`,
+      `${host} is this cluster's API server, as verified from this machine; the primary's pods must be able to reach this URL too`,
     )
   } catch (error) {
     const hint = "run kubectl config view to see the API server's URL; it must be reachable from the primary"

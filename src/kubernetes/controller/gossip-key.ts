@@ -51,7 +51,7 @@ export async function reconcileGossipKey(
   if (inUse === undefined || inUse === held) return
   if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived: isSecondary(settings) })
   await write(inUse)
-  log.info('restored the gossip key in its Secret, which was missing or did not match the key that the servers use', {
+  log.info('restored the gossip key in its Secret: the stored key was missing or differed from the key that the servers use', {
     secret,
   })
 }

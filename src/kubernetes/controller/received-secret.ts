@@ -65,7 +65,7 @@ export function secretProblems(
   } else if (primaryDatacenter !== expected.primaryDatacenter) {
     wrong.push({
       text: `the secret is from primary "${primaryDatacenter}", but global.federation.primaryDatacenter is "${expected.primaryDatacenter}"`,
-      hint: 'apply the Secret from the correct federation, or correct the value',
+      hint: 'apply the Secret from the correct federation, or correct global.federation.primaryDatacenter',
     })
   }
   return [...wrong, ...gossipProblems(secret, expected), ...accessProblems(secret, expected)]

@@ -99,7 +99,7 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
       const { Protocol, ListenerType, PluginConfig } = extension.arguments
       const { Local, Remote } = PluginConfig.VmConfig.Code
       yield* listenerProblems(ListenerType, true)
-      if (!['', 'http', 'tcp'].includes(Protocol)) yield `Protocol: ${quoted(Protocol)} is neither tcp nor http`
+      if (!['', 'http', 'tcp'].includes(Protocol)) yield `Protocol: ${quoted(Protocol)} must be tcp or http`
       if ((Local === null) === (Remote === null)) yield 'PluginConfig.VmConfig.Code needs one of Local and Remote'
       if (Local?.Filename === '') yield 'PluginConfig.VmConfig.Code.Local.Filename is missing'
       if (Remote?.SHA256 === '') yield 'PluginConfig.VmConfig.Code.Remote.SHA256 is missing'
@@ -112,7 +112,7 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
       const { ARN, InvocationMode } = extension.arguments
       if (!LAMBDA_ARN.test(ARN)) yield `ARN: ${quoted(ARN)} is not the ARN of a Lambda function`
       if (!['', 'synchronous', 'asynchronous'].includes(InvocationMode.toLowerCase())) {
-        yield `InvocationMode: ${quoted(InvocationMode)} is neither synchronous nor asynchronous`
+        yield `InvocationMode: ${quoted(InvocationMode)} must be synchronous or asynchronous`
       }
       return
     }
@@ -129,8 +129,8 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
         const { ResourceType, TrafficDirection } = patch.ResourceFilter
         const at = `Patches[${index}]`
         if (!RESOURCE_TYPES.has(ResourceType)) yield `${at}: unknown ResourceType ${quoted(ResourceType)}`
-        if (!DIRECTIONS.has(TrafficDirection)) yield `${at}: TrafficDirection is neither inbound nor outbound`
-        if (!['add', 'remove'].includes(patch.Op)) yield `${at}: Op is neither add nor remove`
+        if (!DIRECTIONS.has(TrafficDirection)) yield `${at}: TrafficDirection must be inbound or outbound`
+        if (!['add', 'remove'].includes(patch.Op)) yield `${at}: Op must be add or remove`
         if (!/^\/[^/]/.test(patch.Path)) yield `${at}: Path must start with a slash followed by a field name`
         if (patch.Op === 'add' && patch.Value === null) yield `${at}: Value is missing`
       }
@@ -149,8 +149,8 @@ const LOCATIONS: ReadonlySet<string> = new Set([
 const quoted = (text: string) => JSON.stringify(text)
 
 function* listenerProblems(type: string, isRequired: boolean): Generator<string> {
-  if (type === '' && isRequired) yield 'ListenerType is missing: inbound or outbound'
-  if (type !== '' && !DIRECTIONS.has(type)) yield `ListenerType: ${quoted(type)} is neither inbound nor outbound`
+  if (type === '' && isRequired) yield 'ListenerType is missing: it must be inbound or outbound'
+  if (type !== '' && !DIRECTIONS.has(type)) yield `ListenerType: ${quoted(type)} must be inbound or outbound`
 }
 
 function* locationProblems({ Location, FilterName }: ExtAuthzArguments['InsertOptions']): Generator<string> {
@@ -160,7 +160,7 @@ function* locationProblems({ Location, FilterName }: ExtAuthzArguments['InsertOp
 
 function* targetProblems({ Service, URI }: ExtensionTarget): Generator<string> {
   if ((Service === null || Service.Name === '') === (URI === '')) yield 'Target needs one of Service.Name and URI'
-  if (URI !== '' && !LOCAL_URI.test(URI)) yield `Target.URI: ${quoted(URI)} is not localhost:port or 127.0.0.1:port`
+  if (URI !== '' && !LOCAL_URI.test(URI)) yield `Target.URI: ${quoted(URI)} must be localhost:port or 127.0.0.1:port`
 }
 
 /** A URI must be local. A target on another host must be an upstream, so that it is reached over mTLS. */
