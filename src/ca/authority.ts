@@ -107,7 +107,7 @@ export interface CACore {
   readonly datacenter: string
   /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
-  /** Empty until the federation's CA is known. */
+  /** The cluster ID, which determines the trust domain. Empty until the federation's CA is known. */
   readonly clusterId: string
   readonly configuration: CheckedConfiguration
   readonly roots: readonly CARoot[]
@@ -116,7 +116,7 @@ export interface CACore {
   readonly limit: RateLimit
   /** The next serial number in this server's reserved block. */
   readonly nextSerial: number
-  /** The exclusive end of this server's block. */
+  /** The exclusive end of this server's reserved block of serial numbers. */
   readonly reservedSerial: number
   /** The first serial number that no server has reserved. */
   readonly storedSerial: number
@@ -150,7 +150,8 @@ export function newCACore(
 }
 
 /**
- * Loads the state that this or another server stored, keeping this server's block of serial numbers.
+ * Loads the CA state that this server or another server stored, and keeps this server's reserved block of serial
+ * numbers.
  *
  * @throws CA_BAD_STATE if the certificate and key do not match
  */
@@ -171,7 +172,7 @@ export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, conf
   return { ...state, clusterId, configuration, roots, pruneAtMs, authority: restored, limit, storedSerial: nextSerial }
 }
 
-/** Returns the record to persist. It contains a private key. */
+/** Returns the CA record to persist. The record contains a private key. */
 export function recordOf(state: CACore): StoredCA {
   const { authority, clusterId, configuration, roots, pruneAtMs, storedSerial } = state
   return {
@@ -204,8 +205,8 @@ export function keyPem(key: KeyObject): string {
 }
 
 /**
- * Allocates a serial number. If a new block of numbers had to be reserved, `stored` holds a `store` effect, which must
- * complete before the number is used.
+ * Allocates a serial number. If a new block of serial numbers had to be reserved, `stored` holds a `store` effect,
+ * which must complete before the serial number is used.
  */
 export function takeSerial<S extends CACore>(state: S): { state: S; serial: number; stored: readonly CAEffect[] } {
   const { nextSerial, reservedSerial, storedSerial } = state
@@ -223,7 +224,7 @@ export interface CsrIdentity {
 }
 
 /**
- * Returns the identity in a leaf CSR, which must be authorized before signing.
+ * Returns the identity in a leaf CSR. The client must be authorized for this identity before the CSR is signed.
  *
  * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST, CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID, CA_CSR_KIND, CA_CSR_NAMES,
  *   CA_CSR_AUTHORITY
@@ -245,8 +246,8 @@ export function csrIdentity(csr: string): CsrIdentity {
 }
 
 /**
- * Checks a DNS SAN in an agent's certificate. It must not be a server name such as `server.<datacenter>.<domain>`, or a
- * wildcard that could match one.
+ * Checks a DNS SAN in an agent's certificate. The SAN must not be a Hanse server's name, such as
+ * `server.<datacenter>.<domain>`, or a wildcard that could match such a name.
  */
 function checkAgentName(name: string, domain: string): void {
   const lower = name.toLowerCase()
@@ -261,7 +262,7 @@ function checkAgentName(name: string, domain: string): void {
   }
 }
 
-/** A server's certificate may have only the standard server names of its datacenter. */
+/** Checks that the DNS and IP SANs in a server's CSR are only the standard SANs for servers of this datacenter. */
 function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datacenter, domain }: CACore): void {
   const own = serverNames(datacenter, domain)
   const foreign = [
@@ -316,7 +317,7 @@ export function signLeaf<S extends CACore>(state: S, requestId: number, csr: str
   }
 }
 
-/** Applies a new configuration. A private key supplied with it is not retained as text. */
+/** Applies a new CA configuration. If the configuration includes a private key, the key is not retained as PEM text. */
 export function withCAConfiguration<S extends CACore>(state: S, configuration: CheckedConfiguration, nowMs: number): S {
   const { csrMaxPerSecond } = configuration.settings
   const limit = csrMaxPerSecond === state.limit.perSecond ? state.limit : rateLimit(csrMaxPerSecond, nowMs)

@@ -27,7 +27,7 @@ import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
 /**
- * Lifetime of a cross-signed root certificate. For this long, proxies that trust only the old root can verify
+ * Lifetime of a cross-signed root certificate. During this time, proxies that trust only the old root can verify
  * certificates issued under the new root.
  */
 export const CROSS_SIGNED_TTL_MS = 7 * DAY_MS
@@ -76,7 +76,7 @@ function backdated(signer: Signer, nowMs: number, ttlMs: number): { notBeforeMs:
 
 export interface NewRoot {
   readonly clusterId: string
-  /** A short random string that makes each root's name unique. */
+  /** A short random string that makes each root's common name unique. */
   readonly nameId: string
   readonly serial: number
   readonly publicKey: KeyObject
@@ -85,7 +85,7 @@ export interface NewRoot {
   readonly ttlMs: number
 }
 
-/** Creates a self-signed root as PEM. Unlike other certificates, it is not backdated. */
+/** Creates a self-signed root certificate as PEM. Unlike other certificates, a root is not backdated. */
 export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, nowMs, ttlMs }: NewRoot): string {
   return issueSelfSigned(
     {
@@ -103,8 +103,8 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
 }
 
 /**
- * Cross-signs the new root's name and key with the old root, so that proxies that trust only the old root can verify
- * new leaves.
+ * Cross-signs the new root's subject and public key with the old root, so that proxies that trust only the old root can
+ * verify new leaf certificates.
  */
 export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
@@ -113,8 +113,8 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
     {
       serial: BigInt(serial),
       subject,
-      // Copies the root's key identifier instead of computing it. TLS implementations find a leaf's issuer by this
-      // identifier, and an operator-supplied root may derive the identifier differently.
+      // Copies the root's subject key identifier instead of computing it. TLS implementations find a leaf's issuer by
+      // this identifier, and an operator-supplied root may derive the identifier differently.
       keyId: subjectKeyId,
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
@@ -126,7 +126,7 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
   )
 }
 
-/** Issues a secondary's intermediate, which may sign only leaves. */
+/** Issues a secondary datacenter's intermediate certificate, which may sign only leaf certificates. */
 export function makeIntermediate(
   request: CertificateRequest,
   root: Signer,
@@ -148,7 +148,9 @@ export function makeIntermediate(
   )
 }
 
-/** Issues a leaf as a ConnectCA.Sign response. `chain` is appended to its PEM. */
+/**
+ * Issues a leaf certificate as a ConnectCA.Sign response. The certificates in `chain` are appended to the leaf's PEM.
+ */
 export function makeLeaf(
   request: CertificateRequest,
   id: SpiffeId,
@@ -173,8 +175,9 @@ export function makeLeaf(
     ...identityFields(id, uri),
     ValidAfter: timeText(dates.notBeforeMs),
     ValidBefore: timeText(dates.notAfterMs),
-    // The indexes are timestamps. A client agent accepts a certificate only if its index is higher than that of the
-    // agent's previous certificate, and a different server may have signed the previous certificate.
+    // The indexes are timestamps, so that they increase across servers. A client agent accepts a certificate only if
+    // the certificate's index is higher than the index of the agent's previous certificate, which a different server
+    // may have signed.
     CreateIndex: nowMs,
     ModifyIndex: nowMs,
   })
@@ -196,8 +199,8 @@ export function caRootRecord(pem: string, clusterId: string, intermediates: read
   return CARoot.of({
     ID: certificateId(certificate),
     Name: ROOT_NAME,
-    // The serial number of an operator-supplied root may exceed 64 bits. It is truncated, since the field is
-    // informational.
+    // The serial number of an operator-supplied root may exceed 64 bits. Such a number is truncated, since this field
+    // is only informational.
     SerialNumber: serial <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(serial) : BigInt.asUintN(64, serial),
     SigningKeyID: keyIdOf(certificate),
     ExternalTrustDomain: clusterId,

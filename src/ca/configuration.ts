@@ -17,8 +17,8 @@ const NS_PER_MS = 1e6
 /** Minimum leaf TTL, which leaves time for renewal and rotation. */
 export const MIN_LEAF_TTL_MS = HOUR_MS
 /**
- * Minimum ratio of the intermediate TTL to the leaf TTL. An intermediate is renewed halfway through its lifetime, and
- * leaves must not outlive it.
+ * Minimum ratio of the intermediate TTL to the leaf TTL. An intermediate is renewed halfway through its lifetime, and a
+ * leaf must not outlive the intermediate that signed it.
  */
 const MIN_INTERMEDIATE_TO_LEAF_TTL_RATIO = 3
 /** X.509 dates end in the year 9999; 100 years is enough for any TTL. */
@@ -42,8 +42,8 @@ export interface CASettings {
   readonly csrMaxPerSecond: number
   readonly forceWithoutCrossSigning: boolean
   /**
-   * An operator-supplied root certificate and key. If only the key is supplied, the CA creates a root with it. The key
-   * is a secret.
+   * An operator-supplied root certificate and private key. If only the key is supplied, the CA creates a root
+   * certificate for that key. The key is a secret.
    */
   readonly given: { readonly rootPem: string; readonly keyPem: string } | undefined
 }

@@ -40,13 +40,19 @@ import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtM
 
 /** Maximum number of queued requests. Further requests are rejected. */
 export const MAX_QUEUED_REQUESTS = 4_096
-/** Deadlines use the wall clock, which can jump, so they are rechecked at least this often. */
+/**
+ * Maximum time between checks of the CA's deadlines. Deadlines must be rechecked periodically because they use the wall
+ * clock, which can jump.
+ */
 const MAX_TICK_MS = 300_000
 /** Delay before retrying scheduled work after a failed write. */
 const FAILED_PAUSE_MS = 10_000
 /** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
 const MAX_CONFLICT_ATTEMPTS = 32
-/** A root rotation in the primary must reach this datacenter soon after connectivity returns. */
+/**
+ * Backoff for retrying the query for the primary's roots. The maximum is short, because a root rotation in the primary
+ * must reach this datacenter soon after connectivity returns.
+ */
 const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
 /** The calls that a secondary makes to the primary datacenter's CA. */
@@ -59,7 +65,9 @@ export interface PrimaryCAClient {
 
 export interface CADriverDependencies {
   readonly state: State
-  /** The initial configuration of a federation. Afterwards the stored configuration applies. */
+  /**
+   * The initial CA configuration of a federation. Once the CA is initialized, the stored configuration applies instead.
+   */
   readonly configuration?: CAConfiguration
   /** Determines the trust domain of a new federation; random if empty. */
   readonly clusterId?: string
@@ -123,11 +131,14 @@ export class CADriver {
   #nextRequest = 1
   #timer: Timer | undefined
   #leading = false
-  /** The CA records as last read or written, and the watch that signals a change to them. */
+  /** The CA records as last read or written, and the watch that signals a change to those records. */
   #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
   #cancelWatch: () => void = () => {}
   #cancelRestores: () => void = () => {}
-  /** Aborts the blocking query for the primary's roots, so that they are compared with the local ones immediately. */
+  /**
+   * Aborts the blocking query for the primary's roots, so that the primary's roots are fetched again and compared with
+   * the local roots immediately.
+   */
   #refetchRoots = new AbortController()
 
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
@@ -152,8 +163,8 @@ export class CADriver {
   }
 
   /**
-   * Runs the leader's tasks until the returned function is called. In the primary, the CA is initialized by the time
-   * this resolves.
+   * Runs the leader's tasks until the returned function is called. In the primary datacenter, the CA is initialized by
+   * the time the returned promise resolves.
    *
    * @throws CA_BAD_STATE, or the store's error
    */
@@ -221,7 +232,7 @@ export class CADriver {
     return waiting.promise
   }
 
-  /** Runs tasks one at a time, each including all of its effects. */
+  /** Runs tasks one at a time. A task finishes all of its effects before the next task starts. */
   #enqueue(task: () => Promise<void>): Promise<void> {
     const done = this.#queue.then(task)
     this.#queue = done.catch((error: unknown) => {
@@ -391,9 +402,10 @@ export class CADriver {
       if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
       tx.putCaAuthority(signer)
       tx.putCaRoots(trusted)
-      // The roots from one snapshot may be stored again after a different snapshot was restored. If the active root's
-      // private key is missing, clear `Origin`, the ID of the store that the restored data came from. This store then
-      // cannot be mistaken for that earlier store. A restore does the same (state/restore.ts).
+      // The roots from one snapshot may be stored again after a different snapshot was restored. `Origin` is the ID of
+      // the store that the restored data came from. If the active root's private key is missing, clear `Origin`, so
+      // that this store cannot be mistaken for the snapshot's store. A restore clears `Origin` in the same case
+      // (state/restore.ts).
       const dataSet = tx.dataSet()
       if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
       return textOf(storedIn(tx))

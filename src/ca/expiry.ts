@@ -8,10 +8,10 @@ import { colonHex, keyIdOf } from './certificates.ts'
 /** A certificate's role, as named in status output and metrics. */
 export type CertificateKind = 'root' | 'cross-signed root' | 'intermediate' | 'leaf' | 'server' | 'https' | 'grpc'
 
-/** When one certificate expires, and how urgent that is. */
+/** When one certificate expires, and how urgently the certificate needs renewal. */
 export interface CertificateExpiry {
   readonly kind: CertificateKind
-  /** The common name, or else the URI or DNS name. */
+  /** The certificate's common name, or else its URI SAN or DNS SAN. */
   readonly name: string
   readonly serial: string
   /** The subject key identifier, by which other certificates refer to this certificate. */
@@ -19,7 +19,10 @@ export interface CertificateExpiry {
   readonly notBeforeMs: number
   readonly notAfterMs: number
   readonly remainingMs: number
-  /** `soon`: less than a tenth of its lifetime remains, so it should already have been renewed. */
+  /**
+   * `soon` means that less than a tenth of the certificate's lifetime remains, so the certificate should already have
+   * been renewed.
+   */
   readonly state: 'ok' | 'soon' | 'expired'
   /** Whether the certificate is in use. A replaced root and its intermediates are not. */
   readonly active: boolean
@@ -31,9 +34,12 @@ export interface ExpirySources {
   readonly leafs?: readonly string[]
   /** The certificate of the server RPC port. */
   readonly server?: string
-  /** The certificate of the HTTPS port; omitted from the list if it is the same as `server`. */
+  /** The certificate of the HTTPS port. Omitted from the expiry list if it is the same certificate as `server`. */
   readonly https?: string
-  /** The configured certificate of the gRPC TLS port; likewise omitted if it is a duplicate. */
+  /**
+   * The configured certificate of the gRPC TLS port. Omitted from the expiry list if it duplicates another port's
+   * certificate.
+   */
   readonly grpc?: string
 }
 

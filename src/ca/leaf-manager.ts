@@ -24,20 +24,22 @@ const RENEW_FROM_FRACTION = 0.6
 const RENEW_UNTIL_FRACTION = 0.9
 /**
  * Minimum time between renewals. Needed because a leaf cannot outlive its CA certificate, so leaf lifetimes approach
- * zero as that certificate nears expiry.
+ * zero as the CA certificate nears expiry.
  */
 const MIN_RENEW_INTERVAL_MS = 30_000
 /**
  * Backoff after a failed request, so that a primary that is busy with a whole datacenter's leaves is not overloaded.
  */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
-/** A request without a response in this time is repeated. */
+/** A signing request that gets no response within this time is repeated. */
 const REQUEST_TIMEOUT_MS = 60_000
 
 /** One cached leaf certificate and its renewal state. */
 export interface Leaf {
   readonly uri: string
-  /** The certificate in use; undefined until the first is signed. Its private key is a secret. */
+  /**
+   * The certificate in use; undefined until the first certificate is signed. The certificate's private key is a secret.
+   */
   readonly certificate: IssuedCert | undefined
   /** The key identifier of the certificate's issuer. */
   readonly authorityKeyId: string
@@ -46,14 +48,17 @@ export interface Leaf {
   /** When the request in progress started. */
   readonly requestedAtMs: number | undefined
   readonly failures: number
-  /** Why the last call failed; empty after a success. */
+  /** Why the last signing request failed; empty after a success. */
   readonly lastError: string
 }
 
 /** The state of all leaf certificates of an agent. */
 export interface LeafManager {
   readonly leafs: ReadonlyMap<string, Leaf>
-  /** The key identifier of this datacenter's current signer; empty until the roots arrive. */
+  /**
+   * The key identifier of the CA certificate that currently signs this datacenter's leaves; empty until the CA roots
+   * arrive.
+   */
   readonly signingKeyId: string
 }
 
@@ -69,11 +74,17 @@ export type LeafInput =
 
 /** A side effect that the driver must perform after a step. */
 export type LeafEffect =
-  /** Generate a key and CSR for this URI, have it signed, and respond with `issued` or `refused`. */
+  /**
+   * The driver generates a key and CSR for this URI, has the CSR signed, and responds with the input `issued` or
+   * `refused`.
+   */
   | { readonly kind: 'issue'; readonly uri: string }
   /** Deliver the new leaf to its watchers. */
   | { readonly kind: 'changed'; readonly uri: string; readonly certificate: IssuedCert }
-  /** Fail the clients that are waiting for a first leaf. The request is retried for later clients. */
+  /**
+   * The driver returns an error to the clients that are waiting for a first leaf certificate. The signing request is
+   * retried for later clients.
+   */
   | { readonly kind: 'unavailable'; readonly uri: string; readonly reason: string }
 
 export interface LeafStep {

@@ -57,7 +57,7 @@ import { caError } from './errors.ts'
 import { formatSpiffeId, parseSpiffeId, trustDomainOf } from './names.ts'
 import { checkRoot } from './root-check.ts'
 
-/** Random bytes in a root's name. */
+/** The number of random bytes in a root's common name. */
 const NAME_ID_BYTES = 5
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 const MIN_RSA_BITS = 2048
@@ -119,8 +119,8 @@ const on: On = {
     if (stored) {
       const restored = restoreCACore(state, stored, checkConfiguration(stored.configuration))
       if (signsWithRoot(restored)) return tick(restored, context)
-      // A secondary has been promoted to primary. Its intermediate cannot sign other intermediates, so it needs a new
-      // root.
+      // A secondary datacenter has been promoted to primary. The datacenter's intermediate cannot sign other
+      // intermediates, so the datacenter needs a new root.
       if (restored.authority) return change(restored, restored.configuration, undefined, context)
     }
     const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(context.random) }
@@ -194,7 +194,9 @@ function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CAR
   return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
-/** Abandons the pending root rotation, if any, because its new key will never arrive. */
+/**
+ * Abandons the pending root rotation, if any, because the key that was requested for the new root will never arrive.
+ */
 export function withoutPendingRotation(state: PrimaryCA): PrimaryCA {
   return { ...state, making: undefined }
 }
@@ -231,8 +233,8 @@ function signsWithRoot({ authority, roots }: PrimaryCA): boolean {
 }
 
 /**
- * Whether a CA's signing certificate is the root itself rather than an intermediate. This is the case only in a primary
- * datacenter.
+ * Whether a CA's signing certificate is the root itself rather than an intermediate. Only a primary datacenter signs
+ * with the root.
  */
 export function isRootCertificate(certPem: string, rootId: string, roots: readonly CARoot[]): boolean {
   const root = roots.find(({ ID }) => ID === rootId)
@@ -283,7 +285,8 @@ function rotate(
   context: CAStepContext,
 ): Step<PrimaryCA> {
   const { making } = state
-  // Ignore a generated key that no rotation is waiting for: it was requested before a restart, or requested twice.
+  // Ignore a generated key that no rotation is waiting for. Such a key was requested before a restart, or was requested
+  // twice.
   if (!making) return { state, effects: [] }
   // Another server has created the first root in the meantime.
   if (making.requestId === undefined && signsWithRoot(state))
@@ -323,8 +326,8 @@ function rotate(
 
 /**
  * Returns the cross-signed certificates that link a new root to earlier roots. A certificate that was signed by the new
- * root's own key is omitted, because it would only form a loop. That happens after a renewal with the same key, or a
- * rotation back to an earlier root.
+ * root's own key is omitted, because it would only form a loop in the chain. Such certificates occur after a renewal
+ * with the same key, or after a rotation back to an earlier root.
  */
 function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
   const root = new X509Certificate(rootPem)

@@ -1,6 +1,6 @@
 /**
- * Checks that an operator-supplied root certificate works before it replaces the active root, by signing and verifying
- * a trial chain of each form that the mesh uses. Stored roots are not checked again.
+ * Checks that an operator-supplied root certificate works before it replaces the active root. The check signs and
+ * verifies a trial certificate chain of each form that the mesh uses. Stored roots are not checked again.
  */
 import { X509Certificate } from 'node:crypto'
 import {
@@ -54,7 +54,7 @@ function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
 
 /**
  * Issues a trial intermediate. Trial certificates reuse the root's key, because the pure CA state machine cannot
- * generate keys. This is safe because they are discarded.
+ * generate keys. Reusing the key is safe because trial certificates are discarded.
  */
 function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootCheckContext): Signer {
   const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })

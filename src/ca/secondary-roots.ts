@@ -82,7 +82,7 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
   return { ...state, roots: rows, authority: authority && { ...authority, chain: chain ?? authority.chain } }
 }
 
-/** Returns the unexpired cross-signed certificates that link other roots to this one. */
+/** Returns the unexpired cross-signed certificates that link other roots to the root in `row`. */
 export function crossSignedOf(row: CARoot, nowMs: number): readonly string[] {
   return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
 }

@@ -57,14 +57,14 @@ import {
  * minutes.
  */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
-/** A key or signature that has not arrived in this time is requested again. */
+/** A key or signed intermediate that has not arrived within this time is requested again. */
 export const INTERMEDIATE_TIMEOUT_MS = 120_000
 
 /** A request for an intermediate that is in progress. */
 interface PendingIntermediate {
   readonly rootId: string
   readonly sinceMs: number
-  /** Set once the key has been generated and the CSR sent. */
+  /** The private key of the new intermediate. Set once the key has been generated and the CSR sent. */
   readonly key: KeyObject | undefined
 }
 
@@ -74,7 +74,7 @@ export interface SecondaryCA extends CACore {
   /** The primary's root records; empty until they first arrive after startup. */
   readonly primaryRoots: readonly CARoot[]
   readonly wanted: PendingIntermediate | undefined
-  /** Set when a different key type has been configured. */
+  /** Whether the intermediate must be renewed immediately because a different key type has been configured. */
   readonly renewNow: boolean
   /**
    * Set if the intermediate was already past its renewal time when it arrived. Holds the grace period, in wall-clock
@@ -182,8 +182,8 @@ function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
 }
 
 /**
- * Whether the configured key type differs from that of the intermediate's key. The configuration may have been changed
- * by another server, or before a restart.
+ * Whether the configured key type differs from the type of the intermediate's key. The configuration may have been
+ * changed by another server, or before a restart.
  */
 function signsWithOtherKey({ authority, configuration }: SecondaryCA): boolean {
   if (!authority) return false
@@ -248,7 +248,7 @@ function isInLateGrace({ lateArrival }: SecondaryCA, nowMs: number): boolean {
 /** Whether the intermediate was signed by this root and does not need renewal. */
 function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number): boolean {
   const { fromMs, renewAtMs } = lifetimeOf(state)
-  // Not valid yet: it was signed before the clock was set back.
+  // An intermediate is not valid yet if it was signed before the clock was set back.
   const valid = fromMs <= nowMs && (nowMs < renewAtMs || isInLateGrace(state, nowMs))
   return state.authority?.rootId === rootId && !state.renewNow && valid
 }
@@ -326,8 +326,8 @@ const ROOT_FORBIDS_INTERMEDIATES_ERROR =
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
 /**
- * Activates the new intermediate. Leaves signed by the old intermediate stay valid, because their root is kept for
- * twice the leaf TTL.
+ * Activates the new intermediate. Leaves signed by the old intermediate stay valid, because the old intermediate's root
+ * is kept for twice the leaf TTL.
  */
 function activate(state: SecondaryCA, oldRootId: string | undefined, context: CAStepContext): Step<SecondaryCA> {
   const { nowMs } = context
@@ -337,7 +337,8 @@ function activate(state: SecondaryCA, oldRootId: string | undefined, context: CA
   const expiresMs = oldRoot ? notAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
   const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
   const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
-  // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another immediately.
+  // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another intermediate
+  // immediately.
   const { fromMs, renewAtMs, untilMs } = lifetimeOf(state)
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)

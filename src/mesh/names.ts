@@ -82,7 +82,7 @@ export function upstreamId(called: string, datacenter: string, here: string): st
   return datacenter === here ? called : `${called}${DATACENTER_MARK}${datacenter}`
 }
 
-/** Parses an upstream ID relative to the local datacenter `here`. `port` is empty if the ID names none. */
+/** Parses an upstream ID relative to the local datacenter `here`. `port` is empty if the ID has no port name. */
 export function parseUpstreamId(id: string, here: string): DestinationService & { readonly port: string } {
   const [called, datacenter = here] = splitLast(id, DATACENTER_MARK)
   const [service, port = ''] = splitLast(called, PORT_MARK)

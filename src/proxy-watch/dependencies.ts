@@ -21,8 +21,8 @@ export interface ProxyWatchServer {
 /** Leaf certificates of services, issued and renewed by this server. */
 export interface LeafSource {
   /**
-   * Blocking query for a service's leaf certificate: resolves when its index exceeds `minIndex`, or with the current
-   * leaf on timeout.
+   * Blocking query for a service's leaf certificate. Resolves when the certificate's index exceeds `minIndex`, or with
+   * the current certificate on timeout.
    */
   get(
     service: string,

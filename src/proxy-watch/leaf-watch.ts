@@ -13,7 +13,7 @@ const NEXT_LEAF_WAIT_MS = 300_000
 /** The leaf certificate watches of one proxy. */
 export class LeafWatch {
   readonly #factory: WatchFactory
-  /** By service. */
+  /** The leaf certificate watches, keyed by service name. */
   readonly #leafs = new WatchMap<QueryWatch<ProxyLeaf>>()
 
   constructor(factory: WatchFactory) {

@@ -53,11 +53,11 @@ export class MeshGatewayWatch {
   readonly #sidecars: QueryWatch<IndexedNodesWithGateways>
   /** Connect-native instances, which accept mesh connections without a sidecar. */
   readonly #natives: QueryWatch<IndexedNodesWithGateways>
-  /** The terminating gateways. `#links` has their linked services. */
+  /** The watch on the terminating gateways. The services that are linked to those gateways are in `#links`. */
   readonly #terminatingGateways: QueryWatch<IndexedNodesWithGateways>
   readonly #links: StateWatch<readonly GatewayLink[]>
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
-  /** By service name. */
+  /** The memoized config of each service, keyed by service name. */
   readonly #services = new WatchMap<Memo<readonly GatewayService[]>>()
 
   constructor(factory: WatchFactory) {
@@ -130,7 +130,7 @@ export class MeshGatewayWatch {
     for (const part of [...tables, ...catalog, this.#services]) part.end()
   }
 
-  /** Returns every service that is reachable in the mesh, each followed by its subsets. */
+  /** Returns every service that is reachable in the mesh, each followed by the service's subsets. */
   #servicesOf(
     inMesh: readonly MeshInstance[],
     resolvers: readonly ServiceResolver[],

@@ -31,7 +31,7 @@ interface PolledQuery {
 /** The prepared query watches of one sidecar. */
 export class PreparedQueryWatch {
   readonly #factory: WatchFactory
-  /** By datacenter and name. */
+  /** The polled queries, keyed by datacenter and query name. */
   readonly #queries = new WatchMap<PolledQuery>()
 
   constructor(factory: WatchFactory) {

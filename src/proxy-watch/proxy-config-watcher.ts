@@ -42,12 +42,12 @@ export interface ProxyConfigClient {
 
 /** Options of a blocking query for a proxy config. */
 export interface ProxyConfigOptions extends ProxyConfigClient {
-  /** Whether the proxy already has this config, in which case the request blocks until it changes. */
+  /** Whether the proxy already has this config. If so, the request blocks until the config changes. */
   readonly isKnown: (snapshot: ProxyConfigSnapshot) => boolean
   readonly waitMs: number
   /**
-   * Whether this may be the proxy's first config. Such a proxy has no earlier endpoints to fall back on, so the request
-   * waits briefly for pending endpoints.
+   * Whether this may be the proxy's first config. A proxy without a config has no earlier endpoints to fall back on, so
+   * the request waits briefly for pending endpoints.
    */
   readonly isFirst?: boolean
 }
@@ -106,8 +106,8 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Yields a proxy's config, and again after each change or timeout, until the signal aborts. The token is checked
-   * again each time, even if the config is unchanged.
+   * Yields a proxy's config immediately and again after each change or timeout, until the signal aborts. The token is
+   * checked again each time, even if the config is unchanged.
    *
    * @param waitMs - returns how long to wait for the next change
    * @throws the same errors as get()
@@ -149,11 +149,11 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Identifies a client by its token, before the client has said which proxy it is. The token must have `service:write`
+   * Identifies a client by its ACL token, before the client has sent its proxy ID. The token must have `service:write`
    * on at least one service.
    *
-   * @returns the token's accessor ID, which is empty for an anonymous client; undefined if the token lacks that
-   *   permission
+   * @returns the token's accessor ID, which is empty for an anonymous client; undefined if the token lacks
+   *   `service:write`
    */
   async writerOf(token: string): Promise<string | undefined> {
     try {
@@ -161,7 +161,7 @@ export class ProxyConfigWatcher {
       if (!allows.serviceWriteAny()) return undefined
       return authenticated ? accessor : ''
     } catch {
-      // follow() reports why the token cannot be resolved.
+      // The token cannot be resolved. Ignore the error here, because follow() reports it later.
       return undefined
     }
   }
@@ -212,8 +212,8 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Checks the token. `service:read` is enough for a mesh gateway, because its config has no private key and contains
-   * only data that the token may read.
+   * Checks that the token may read a proxy's config. `service:read` is enough for a mesh gateway, because a mesh
+   * gateway's config has no private key and contains only data that the token may read.
    *
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND
    */

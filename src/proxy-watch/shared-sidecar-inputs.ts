@@ -64,13 +64,13 @@ interface ServiceInputs {
   readonly mesh: Mesh | undefined
   readonly leaf: ProxyLeaf
   /**
-   * One warning for each upstream that has an invalid chain, or that is in another datacenter where the proxy's token
-   * cannot read its instances.
+   * Warnings about upstreams. An upstream gets a warning if its discovery chain is invalid, or if the upstream is in
+   * another datacenter where the proxy's token cannot read the upstream's instances.
    */
   readonly warnings: readonly string[]
 }
 
-/** The current shared inputs. Keeps its object identity until something changes. */
+/** The current shared inputs. The same object is reused until one of the inputs changes. */
 export interface SharedInputs {
   readonly serviceInputs: ServiceInputs
   readonly upstreams: readonly BuiltUpstream[]

@@ -5,7 +5,8 @@
 import type { WatchHandle } from './watches.ts'
 
 /**
- * One reference to a shared watch. There are many references, so to save memory they do not retain the watch's inputs.
+ * One reference to a shared watch. There are many references, so to save memory a reference does not retain the watch's
+ * inputs.
  */
 export class WatchRef<P extends WatchHandle> implements WatchHandle {
   readonly part: P

@@ -40,7 +40,10 @@ export class SidecarWatch {
   readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
   readonly #queries: PreparedQueryWatch
   readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
-  /** Created lazily, because few sidecars need them. */
+  /**
+   * The watches on the application's health checks and on the telemetry collector. Both are created lazily, because few
+   * sidecars need them.
+   */
   #checks: StateWatch<readonly HealthCheck[]> | undefined
   #collector: UpstreamWatch | undefined
 

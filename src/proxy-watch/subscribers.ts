@@ -18,8 +18,8 @@ export interface ProxySubscriber {
   readonly sinceMs: number
   readonly proxyConfig: ProxyConfig
   /**
-   * Whether the proxy is an Envoy. An Envoy counts as connected only while its xDS stream is open, even though it stays
-   * in the subscriber list for a while after the stream closes.
+   * Whether the proxy is an Envoy. An Envoy counts as connected only while its xDS stream is open, even though the
+   * Envoy stays in the subscriber list for a while after the stream closes.
    */
   readonly isEnvoy: boolean
 }
@@ -44,7 +44,7 @@ export class ProxySubscribers {
   }
 
   /**
-   * Records that a proxy has this config and is waiting for the next.
+   * Records that a proxy has this config and is waiting for the next config change.
    *
    * @returns a function to call when the request finishes
    */

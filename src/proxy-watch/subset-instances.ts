@@ -5,7 +5,10 @@ import { HanseError } from '#base'
 import type { CheckServiceNode } from '#codec'
 import { checkServiceNodeFields, filtered } from '#endpoints'
 
-/** A filter that is invalid or too costly selects nothing, so that it cannot break the gateway's other services. */
+/**
+ * Returns the instances that match a subset's filter expression. A filter that is invalid or too costly to evaluate
+ * matches nothing, so that one bad filter cannot break the gateway's other services.
+ */
 export function subsetInstances(instances: readonly CheckServiceNode[], filter: string): readonly CheckServiceNode[] {
   try {
     return filtered(instances, filter, checkServiceNodeFields)

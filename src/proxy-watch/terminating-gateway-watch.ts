@@ -58,7 +58,7 @@ export class TerminatingGatewayWatch {
   readonly #links: StateWatch<readonly GatewayService[]>
   readonly #mesh: StateWatch<Mesh | undefined>
   readonly #leafs: LeafWatch
-  /** These three are keyed by service name. */
+  /** `#settings`, `#instances` and `#services` are keyed by service name. */
   readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   readonly #services = new WatchMap<Memo<LinkedServiceConfig>>()

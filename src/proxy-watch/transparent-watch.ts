@@ -27,9 +27,12 @@ export interface ImplicitUpstreams {
 /** The watches for one sidecar's implicit upstreams. */
 export class TransparentWatch {
   readonly #factory: WatchFactory
-  /** Keyed by service. Has one entry, or none if the sidecar is not in transparent proxy mode. */
+  /**
+   * The watch on the services that the sidecar can reach, keyed by the sidecar's own service. The map has one entry, or
+   * no entry if the sidecar is not in transparent proxy mode.
+   */
   readonly #called = new WatchMap<QueryWatch<IndexedVirtualUpstreams>>()
-  /** By upstream. */
+  /** The memoized query of each implicit upstream. */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
 
   constructor(factory: WatchFactory) {

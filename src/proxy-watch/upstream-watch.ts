@@ -41,7 +41,7 @@ const NONE: readonly CheckServiceNode[] = []
 /** Sentinel for instances that have not been fetched yet. */
 const PENDING: readonly CheckServiceNode[] = []
 
-/** Targets with the same name have the same instances. */
+/** Returns the key under which a target's instances are watched. Targets with the same key have the same instances. */
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
 
 /** Memoized keys that identify a chain's inputs other than config entries. */
@@ -74,13 +74,13 @@ const watchedTargets = (
 /** The watches for all upstreams of one proxy. */
 export class UpstreamWatch {
   readonly #factory: WatchFactory
-  /** By chainKey(). */
+  /** The references to the upstreams' discovery chains, keyed by chainKey(). */
   readonly #chains = new WatchMap<ChainRef>()
-  /** By listener name. */
+  /** The memoized upstreams, keyed by listener name. */
   readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
   /** Keyed by the nameOf() of each target. */
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
-  /** By datacenter. */
+  /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
   #tokenWarnings: readonly string[] = []
   /** The services whose chain is a placeholder. */
@@ -91,8 +91,8 @@ export class UpstreamWatch {
   }
 
   /**
-   * One warning for each upstream that has an invalid chain, or that is in another datacenter where the proxy's token
-   * cannot read its instances.
+   * Warnings about upstreams. An upstream gets a warning if its discovery chain is invalid, or if the upstream is in
+   * another datacenter where the proxy's token cannot read the upstream's instances.
    */
   get warnings(): readonly string[] {
     return [
@@ -141,8 +141,8 @@ export class UpstreamWatch {
 
   /**
    * Returns the instances of all targets that are dialed without a gateway. A target whose query has no result yet is
-   * marked PENDING instead of being awaited, because its datacenter may be unreachable and intention updates must not
-   * be delayed.
+   * marked PENDING instead of being awaited, because the target's datacenter may be unreachable and intention updates
+   * must not be delayed.
    */
   async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here

@@ -27,7 +27,7 @@ export const createWatchPools = (): SharedWatchPools => ({
   parts: new SharedWatches(),
 })
 
-/** The token that watches run with, and the callback that they notify. */
+/** The ACL token that a proxy's watches use, and the callback that the watches call after a change. */
 export interface WatchOwner {
   readonly token: string
   /** Identifies the token's permissions. */
@@ -52,9 +52,9 @@ class SharedChain implements WatchHandle {
   }
 
   /**
-   * Returns the chain, or its last valid version.
+   * Returns the discovery chain, or the chain's last valid version if compilation fails.
    *
-   * @param compile - called if no chain is cached, or if a config entry that it depends on has changed
+   * @param compile - called if no chain is cached, or if a config entry that the chain depends on has changed
    * @param placeholder - called if `compile` throws and there is no earlier valid version
    */
   get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
@@ -188,7 +188,7 @@ export class WatchFactory {
     return this.dependencies.endpoints.call(operation, args, { signal, token: this.#owner.token })
   }
 
-  /** Returns the proxy's permissions. The config is rebuilt when they change. */
+  /** Returns the ACL permissions of the proxy's token. The proxy config is rebuilt when the permissions change. */
   async rights(): Promise<AclPermissions> {
     return this.dependencies.endpoints.permissionsOf(this.#owner.token)
   }

@@ -78,7 +78,8 @@ export class StateWatch<T> implements WatchHandle {
 }
 
 /**
- * A blocking query. If `minIndex` is above 0, it resolves with a newer result, or with the current result on timeout.
+ * A blocking query. If `minIndex` is above 0, the query resolves with a result whose index exceeds `minIndex`, or with
+ * the current result on timeout.
  */
 export type BlockingQueryFn<T> = (
   minIndex: number,
@@ -89,7 +90,10 @@ export type BlockingQueryFn<T> = (
 export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
-  /** Called for each new result. Not called for the first result if `get()` or `soon()` is still waiting for it. */
+  /**
+   * Called for each new result. Not called for the first result if a `get()` or `soon()` call is still waiting for that
+   * result.
+   */
   readonly onChange: () => void
   /** Called when a query fails. The query is retried, and the last result stays in use. */
   readonly onFailure: (error: unknown) => void
@@ -110,7 +114,7 @@ export interface QueryWatch<T> extends WatchHandle {
   soon(waitMs?: number): Promise<T | undefined>
 }
 
-/** Repeats a blocking query from construction until `end()`. */
+/** Repeats a blocking query in a loop, from the time the watch is constructed until `end()` is called. */
 export class BlockingWatch<T> implements QueryWatch<T> {
   readonly #done = new AbortController()
   readonly #first = Promise.withResolvers<void>()

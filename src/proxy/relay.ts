@@ -59,8 +59,8 @@ export class Relay implements Drainable {
     this.closed = new Promise((resolve) => {
       let open = 2
       const onClose = (other: Socket) => () => {
-        // After a clean shutdown in both directions the other socket closes by itself. In any other case it must be
-        // destroyed.
+        // After a clean shutdown in both directions, the other socket closes by itself. In any other case the other
+        // socket must be destroyed.
         if (!other.readableEnded || !other.writableEnded) other.destroy()
         if (--open === 0) resolve()
       }
@@ -94,7 +94,8 @@ export class Relay implements Drainable {
   }
 
   /**
-   * Forwards one side's data and then its FIN. Costs half as much as `pipe()`, which must handle any kind of stream.
+   * Forwards one side's data and then that side's FIN. Uses half as much CPU as `pipe()`, which must handle any kind of
+   * stream.
    */
   #copy(from: Socket, to: Socket, isFromClient: boolean): void {
     from.on('data', (chunk: Buffer) => {
@@ -102,7 +103,8 @@ export class Relay implements Drainable {
       this.#lastDataMs = this.#clock.nowMs()
       if (!to.writable) return
       const own = memoryOf(chunk)
-      // Left to the garbage collector, chunks pile up by tens of MB and trigger many full collections per second.
+      // Free large chunks explicitly. If left to the garbage collector, chunks pile up by tens of MB and trigger many
+      // full collections per second.
       const hasRoom = own ? to.write(chunk, (error) => error || own.transfer(0)) : to.write(chunk)
       // Usually the kernel has accepted all of the data by now.
       if (hasRoom || to.writableLength === 0) return
@@ -116,8 +118,8 @@ export class Relay implements Drainable {
         to.destroy()
       } else to.end()
     }
-    // A socket emits 'end' only once, even while it is paused. The event may already have fired while the other side
-    // was connecting.
+    // A socket emits 'end' only once, and does so even while paused. The event may already have fired while the other
+    // side was connecting.
     if (from.readableEnded) onEnd()
     else from.on('end', onEnd)
     from.resume()
@@ -125,8 +127,8 @@ export class Relay implements Drainable {
 }
 
 /**
- * Returns the ArrayBuffer behind a large chunk, so that it can be freed after the write. Returns undefined if the chunk
- * covers only part of its ArrayBuffer, because other chunks may share that memory, as TLS chunks do.
+ * Returns the ArrayBuffer behind a large chunk, so that the ArrayBuffer can be freed after the write. Returns undefined
+ * if the chunk covers only part of its ArrayBuffer, because other chunks may share that memory, as TLS chunks do.
  */
 function memoryOf(chunk: Buffer): ArrayBuffer | undefined {
   if (chunk.length < LARGE_BYTES) return undefined

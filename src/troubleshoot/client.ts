@@ -80,7 +80,10 @@ export class TroubleshootClient {
     })
   }
 
-  /** Returns no gateways if the user may not read this information. */
+  /**
+   * Returns the errors from dialing mesh gateways, by the gateway's "host:port". The result is empty if the user may
+   * not read this information.
+   */
   deadGateways(datacenter: string): Promise<Readonly<Record<string, string>>> {
     return this.#others.deadGateways(datacenter, this.#caller).catch(() => ({}))
   }

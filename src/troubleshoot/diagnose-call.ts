@@ -29,7 +29,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
   const found = [...callerHops(facts), ...caHops(facts), ...chainHops(facts)]
   const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
-  // The proxy's config is a consequence of all earlier hops, so it is checked only if none of them is broken.
+  // The proxy's config depends on all earlier hops, so the config is checked only if no earlier hop is broken.
   const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
   const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
   const base = { Source, Destination, Datacenter, Hops: all }

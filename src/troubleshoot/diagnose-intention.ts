@@ -73,8 +73,8 @@ const readCommand = ({ DestinationName }: Intention): string =>
   `hanse config read -kind service-intentions -name ${shellWord(DestinationName)}`
 
 /**
- * Returns the fix: an allow intention for exactly this source and destination. It takes precedence over wildcard
- * intentions, and replaces an existing intention for the same pair.
+ * Returns the fix: an allow intention for exactly this source and destination. The new intention takes precedence over
+ * wildcard intentions, and replaces an existing intention for the same pair.
  */
 function remedyOf(intention: Intention, source: string, name: string) {
   const { SourceName, SourceDatacenter, DestinationName, Meta } = intention

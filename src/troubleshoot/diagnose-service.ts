@@ -6,7 +6,7 @@ import type { CheckServiceNode, NodeService, ProxiesReply, ProxyStatus } from '#
 import { type Fetched, type FetchFailure, type ServiceFacts, valueOr } from './facts.ts'
 import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
 
-/** The check that every node with an agent has. */
+/** The ID of the health check that every node with an agent has. */
 const NODE_CHECK = 'serfHealth'
 
 /** A service definition that registers a service with a sidecar. */
@@ -21,7 +21,7 @@ function registerRemedy(name: string, datacenter: string) {
   }
 }
 
-/** Checks that a service has instances and sidecars. Further checks are pointless without them. */
+/** Checks that a service has instances and sidecars. If either is missing, further checks are pointless. */
 export function registrationHops(service: ServiceFacts): readonly Hop[] {
   const { name, datacenter, instances, meshEndpoints } = service
   if (!('value' in instances))
@@ -64,7 +64,10 @@ function filteredHop(name: Hop['Name'], what: string, service: string): Hop {
 type ProxyConnection =
   | { readonly kind: 'follows'; readonly proxy: ProxyStatus }
   | { readonly kind: 'absent' }
-  /** The proxy's agent does not report connections, but a health check shows that the proxy is listening. */
+  /**
+   * The proxy's agent does not report which proxies are connected, but a health check shows that the proxy is
+   * listening.
+   */
   | { readonly kind: 'listens' }
   | { readonly kind: 'unknown'; readonly why: string }
 

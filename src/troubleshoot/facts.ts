@@ -29,7 +29,7 @@ export type Fetched<T> =
 /** A failed query. */
 export type FetchFailure = Extract<Fetched<unknown>, { readonly error: Error }>
 
-/** Returns a query's value, or the fallback if it failed. */
+/** Returns a query's value, or `otherwise` if the query failed. */
 export function valueOr<T>(result: Fetched<T>, otherwise: T): T {
   return 'value' in result ? result.value : otherwise
 }
@@ -45,7 +45,7 @@ export interface CallQuery {
    * is used.
    */
   readonly target: string
-  /** Used for HTTP services. */
+  /** The HTTP request to diagnose. Used only if the destination is an HTTP service. */
   readonly request: CallRequest
 }
 
@@ -71,7 +71,7 @@ export interface TargetFacts {
   readonly authority: Fetched<IndexedCARoots>
   /** The mesh gateways as seen from the target's datacenter. */
   readonly gateways: Fetched<GatewaysByDatacenter>
-  /** The destination's intentions, as its datacenter enforces them. */
+  /** The destination's intentions, as enforced in the target's datacenter. */
   readonly intentions: Fetched<readonly Intention[]>
   /** The result of the intention check for the source service, in the target's datacenter. */
   readonly isAllowed: Fetched<boolean>

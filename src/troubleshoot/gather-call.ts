@@ -20,7 +20,10 @@ import { findUpstream } from './upstream.ts'
 /** If a splitter has more destinations than this, only those with the largest weights are checked. */
 const MAX_CLUSTERS = 8
 
-/** Gathers the facts about a call. A fact that the token cannot read holds the error instead. */
+/**
+ * Gathers the facts about a call. If the token cannot read a fact, that fact holds the query's error instead of a
+ * value.
+ */
 export async function gatherCall(question: CallQuery, client: TroubleshootClient, clock: Clock): Promise<CallFacts> {
   const { source, datacenter } = question
   const [caller, authority, gateways, deadGateways] = await Promise.all([
@@ -54,7 +57,10 @@ interface RoutedCluster {
   readonly targets: readonly DiscoveryTarget[]
 }
 
-/** Returns the clusters that a chain routes the request to: one, or each cluster of a traffic split. */
+/**
+ * Returns the clusters that a discovery chain routes the request to: a single cluster, or all clusters of a traffic
+ * split.
+ */
 export function routedClusters(
   chain: CompiledDiscoveryChain,
   { request }: Pick<CallQuery, 'request'>,

@@ -23,11 +23,11 @@ export type HopState = 'works' | 'warning' | 'broken' | 'unknown'
 export interface Hop {
   readonly Name: HopName
   readonly State: HopState
-  /** The finding. */
+  /** A description of what the diagnosis found at this hop. */
   readonly Text: string
   /** Advice on fixing the problem; empty if there is no advice or the command is self-explanatory. */
   readonly Hint: string
-  /** A command that fixes the problem or shows details; empty if there is none. */
+  /** A command that fixes the problem or shows details; empty if there is no such command. */
   readonly Command: string
 }
 

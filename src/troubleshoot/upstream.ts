@@ -1,5 +1,6 @@
 /**
- * Finds the upstream of a sidecar that a call uses, and the discovery chain request that the sidecar makes for it.
+ * Finds the upstream of a sidecar that a call uses, and the discovery chain request that the sidecar makes for that
+ * upstream.
  */
 import { foldCase } from '#base'
 import { ConnectProxyConfig, NodeService, type ServiceConfigResponse, Upstream } from '#codec'
@@ -9,8 +10,9 @@ import type { CallQuery } from './facts.ts'
 type UpstreamSelector = Pick<CallQuery, 'destination' | 'datacenter' | 'target'>
 
 /**
- * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is none, returns any
- * other upstream for that service, because its chain may still resolve to the expected datacenter.
+ * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is no such upstream,
+ * returns any other upstream for the same service, because that upstream's discovery chain may still resolve to the
+ * expected datacenter.
  */
 export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: UpstreamSelector): Upstream | undefined {
   const named = (Upstreams ?? []).filter(
@@ -26,8 +28,8 @@ export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: Upstre
 }
 
 /**
- * Returns the sidecar's upstream query. A sidecar without such an upstream is assumed to call the service by name
- * (transparent proxy).
+ * Returns the sidecar's upstream query for the destination service. A sidecar without an explicit upstream for that
+ * service is assumed to call the service by name (transparent proxy).
  */
 export function upstreamQueryOf(
   sidecar: NodeService | undefined,

@@ -64,7 +64,7 @@ export class ConnectedProxies {
     return this.#all.size
   }
 
-  /** In the order in which they connected. */
+  /** Lists the connected proxies in the order in which they connected. */
   list(): readonly ConnectedProxy[] {
     return [...this.#all]
   }

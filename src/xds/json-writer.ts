@@ -16,7 +16,10 @@ import {
 } from '@bufbuild/protobuf'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 
-/** Writes a tag and value. Returns false without writing if the value needs the library. */
+/**
+ * Writes a field's tag and value. Returns false without writing anything if only the protobuf library can encode the
+ * value.
+ */
 type Write = (writer: BinaryWriter, tag: number, value: unknown) => boolean
 
 const isWhole = (value: unknown, min: number, max: number): value is number =>

@@ -11,7 +11,7 @@ import { DescriptorNames, DescriptorSet } from '#codec'
 /** @param set - a FileDescriptorSet that includes all dependencies of its files */
 export function lazyRegistry(set: Buffer): Registry {
   const unread = new Map<string, Uint8Array>()
-  /** File name by the full name of each top-level message. */
+  /** Maps the full name of each top-level message to the name of the proto file that defines the message. */
   const fileNames = new Map<string, string>()
   for (const file of DescriptorSet.decode(set).files ?? []) {
     const { name, packageName, messages } = DescriptorNames.decode(file)

@@ -39,7 +39,7 @@ export const typed = <N extends MessageName>(name: N, message: Message<N>): AnyM
   ...message,
 })
 
-/** Encodes messages, and parses user-supplied ones. */
+/** Encodes Envoy messages as protobuf, and parses user-supplied JSON messages. */
 export class MessageWriter {
   readonly #registry: Registry
   readonly #writer: JsonWriter

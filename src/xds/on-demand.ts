@@ -1,5 +1,5 @@
 /**
- * Lazy loading of the xDS handlers, so that a server without Envoys does not keep them in memory.
+ * Lazy loading of the xDS handlers, so that a server without connected Envoys does not keep the handlers in memory.
  */
 
 /** The gRPC method for delta xDS (ADS). */

@@ -24,8 +24,8 @@ export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): 
 }
 
 /**
- * Returns the resources without access logs, tracing and optional extensions, none of which affect security. This is
- * the fallback after a NACK, because one of those features may have caused it.
+ * Returns the resources without access logs, tracing and optional extensions, none of which affect security. These
+ * resources are the fallback after a NACK, because one of the omitted features may have caused the NACK.
  */
 export function plainResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   const settings = {

@@ -12,7 +12,7 @@ import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from '../proxy
 /** Maximum number of endpoints of one target that are tried for a connection. */
 export const MAX_ATTEMPTS_PER_TARGET = 3
 
-/** An endpoint to dial and its target. */
+/** An endpoint to dial, and the discovery chain target that the endpoint belongs to. */
 export interface DialAttempt {
   readonly target: ResolvedTarget
   readonly endpoint: ResolvedEndpoint

@@ -31,8 +31,8 @@ export function matchesAllHeaderForms(values: readonly string[], matches: (value
 }
 
 /**
- * Whether any value, the comma-joined values, or any element of that list matches. An intermediate proxy may join
- * repeated headers.
+ * Whether a match is found in any single value, in the comma-joined values, or in any comma-separated element of the
+ * joined values. An intermediate proxy may join repeated headers.
  */
 export function matchesAnyHeaderForm(values: readonly string[], matches: (value: string) => boolean): boolean {
   const joined = values.join(',')

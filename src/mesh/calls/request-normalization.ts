@@ -15,7 +15,10 @@ const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP
 export interface NormalizedRequest {
   readonly request: CallRequest
   readonly removedHeaders: readonly string[]
-  /** Set if the proxy responds itself: with 400, or with a redirect to the normalised target. */
+  /**
+   * Set if the proxy responds instead of forwarding the request: with a 400, or with a redirect to the normalized
+   * request target.
+   */
   readonly response?: 'reject' | 'redirect'
 }
 

@@ -69,11 +69,15 @@ export interface PathConditions {
   readonly exact: TextCondition
   readonly generous: TextCondition
   /**
-   * Whether the `generous` condition is also matched against the RFC 3986 (`exact`) form of the path. For example, a
-   * permission that denies `/a%40b` must also deny `/a@b`, a path that has no separate `generous` form.
+   * Whether the `generous` (leniently decoded) condition is also matched against the `exact` (RFC 3986) form of the
+   * request path. For example, a permission that denies `/a%40b` must also deny `/a@b`, and that path has only an
+   * `exact` form.
    */
   readonly deniesDecoded?: boolean
-  /** Whether the permission denies a path with a dot segment. Dot segments occur only in the raw path. */
+  /**
+   * Whether the permission denies a path that contains a dot segment (`.` or `..`). Normalization removes dot segments,
+   * so they occur only in the raw path.
+   */
   readonly deniesDots?: boolean
 }
 

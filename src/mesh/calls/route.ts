@@ -57,7 +57,7 @@ export function routeRequest(upstream: ResolvedUpstream, request: CallRequest, r
   )
   const node = split?.NextNode ?? routed
   const destination = route?.Definition?.Destination ?? undefined
-  // Envoy applies the split's header modifications first, so the route's take precedence.
+  // Envoy applies the split's header modifications first, so the route's modifications take precedence.
   const modifiers = [split?.Definition, destination]
   const timeoutNs = Number(destination?.RequestTimeout || nodes[node]?.Resolver?.RequestTimeout || 0)
   return {
@@ -80,7 +80,7 @@ function matches(match: RouteHttpMatch | null, request: CallRequest, path: strin
     pathMatches(match, path) &&
     (match.Header ?? []).every((condition) => {
       const values = routeHeaderValues(request, condition.Name)
-      // A missing header matches no value condition, inverted or not.
+      // A missing header never matches a condition on the header's value, even if the condition is inverted.
       if (!values) return condition.Invert && isPresenceOnly(condition)
       return values.some((value) => matchesCondition(condition, value, false)) !== condition.Invert
     }) &&

@@ -39,7 +39,7 @@ export class ChainContext {
     this.request = request
   }
 
-  /** The protocol of the chain's services, before an override. */
+  /** The protocol of the chain's services, before any protocol override is applied. */
   get protocol(): string {
     return this.#protocol ?? 'tcp'
   }

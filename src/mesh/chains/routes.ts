@@ -79,7 +79,10 @@ export class ChainRoutes {
     return key
   }
 
-  /** Flattens a split: if it points to another splitter, returns that splitter's splits with scaled weights. */
+  /**
+   * Flattens a split: if the split's service has a splitter of its own, returns the splits of that nested splitter with
+   * scaled weights.
+   */
   #splits(own: string, split: ServiceSplit): DiscoverySplit[] {
     const service = split.Service || own
     const direct = split.ServiceSubset !== '' || service === own

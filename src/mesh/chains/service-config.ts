@@ -23,8 +23,8 @@ type Config = Readonly<Record<string, MsgpackValue>>
 export interface ServiceConfigQuery {
   readonly service: string
   /**
-   * The proxy's registered mode. If it is `transparent`, the response also includes the configuration of implicit
-   * upstreams.
+   * The proxy mode from the proxy's registration. If the mode is `transparent`, the response also includes the
+   * configuration of implicit upstreams.
    */
   readonly mode: string
   /** The proxy's registered mesh gateway mode, which overrides the defaults. */

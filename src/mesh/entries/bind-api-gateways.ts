@@ -19,7 +19,10 @@ type Listener = NonNullable<ApiGateway['Listeners']>[number]
 type Route = HttpRoute | TcpRoute
 type Reference = NonNullable<Listener['TLS']['Certificates']>[number]
 
-/** Binds a gateway's listeners to the routes that reference them and to the certificates that exist. */
+/**
+ * Binds each listener of a gateway to the routes that reference the listener, and to those of the listener's
+ * certificates that exist.
+ */
 export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundApiGateway {
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]
   const bound = (gateway.Listeners ?? []).map((listener) => ({
@@ -56,7 +59,7 @@ function referencesListener({ Parents }: Route, gateway: string, listener: Liste
   )
 }
 
-/** Whether the listener accepts the route's protocol and at least one of its hostnames. */
+/** Whether the listener accepts the route's protocol and at least one of the route's hostnames. */
 function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
   if (route.Kind === 'tcp-route') return Protocol === 'tcp'
   const hosts = route.Hostnames ?? []

@@ -86,7 +86,7 @@ function checkChange(before: EntrySource, change: EntryChange, datacenter: strin
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
   if (change.kind !== 'proxy-defaults' && !CHAIN_KINDS.has(change.kind)) return
   const protocolBefore = protocolsIn(before, datacenter)
-  /** An entry that was restored or replicated in an invalid state must not block the writes of other entries. */
+  /** An entry that was already invalid when it was restored or replicated must not block writes to other entries. */
   const unlessAsBefore = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
@@ -118,7 +118,10 @@ function failureOf(check: () => void): HanseError | undefined {
   }
 }
 
-/** Returns a memoized protocol lookup. It compiles the service's chain, so it throws if the chain is invalid. */
+/**
+ * Returns a memoized function that looks up a service's protocol. The function compiles the service's discovery chain,
+ * so it throws if the chain is invalid.
+ */
 function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
   const protocols = new Map<string, string>()
   return (service) => {

@@ -40,7 +40,10 @@ export function modifiedHeaderProblem(name: string): string | undefined {
   return `must not be ${JSON.stringify(name)}: Envoy does not modify the Host header or pseudo-headers`
 }
 
-/** Checks a header value as Envoy receives it, that is, after `%` is escaped. format-string.ts checks its variables. */
+/**
+ * Checks a header value as Envoy receives it, that is, after `%` is escaped. The format variables in the value are
+ * checked in format-string.ts.
+ */
 export function headerValueProblem(value: string): string | undefined {
   if (Buffer.byteLength(value) > MAX_HEADER_BYTES) return `must be ${MAX_HEADER_BYTES} bytes or fewer`
   return controlCharacterProblem(value.replaceAll('\t', ' '))

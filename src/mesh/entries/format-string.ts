@@ -110,7 +110,7 @@ export function formatStringProblem(value: string): string | undefined {
 
 /**
  * Variables that read the proxy's environment, files or secrets. `COALESCE` is included because its JSON argument can
- * name any of the others.
+ * name any other variable.
  */
 const SECRET_READING_VARIABLE = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
 /**

@@ -17,15 +17,20 @@ export interface EntryKind<E extends ConfigEntry> {
   /** A sample entry without its `Kind`. Absent for kinds that the servers write. */
   readonly example?: Readonly<Record<string, unknown>>
   /**
-   * The ACL resource on which a token needs read access to read the entry. `anyone` is for entries that every proxy
-   * must read.
+   * The ACL resource on which a token needs read access to read the entry. The value `anyone` requires no ACL
+   * permission, and is used for entries that every proxy must read.
    */
   readonly read: EntryAclResource | 'anyone'
   /** The ACL resource on which a token needs write access to write the entry. */
   readonly write: EntryAclResource
-  /** The kind of the Kubernetes custom resource (CRD), and its required name if it is a singleton. */
+  /**
+   * The `kind` of the corresponding Kubernetes custom resource (CRD). If the resource is a singleton, `onlyName` is the
+   * name that it must have.
+   */
   readonly resource?: { readonly kind: string; readonly onlyName?: string }
-  /** The services that the entry routes traffic to. Writing the entry requires read access to them. */
+  /**
+   * The services that the entry routes traffic to. Writing the entry requires `service:read` on each of these services.
+   */
   referencedServices?(entry: E): readonly (string | undefined)[]
   /** Fills in defaults for omitted fields. */
   normalize?(entry: E): E

@@ -1,6 +1,6 @@
 /**
- * Parses and validates the arguments of an Envoy extension. Config entry writes and the xDS server share it, so both
- * report the same problems.
+ * Parses and validates the arguments of an Envoy extension. Config entry validation and the xDS server both use this
+ * parser, so they report the same problems.
  */
 import {
   type EnvoyExtension,
@@ -48,7 +48,7 @@ export const appliesToProxyKind = (
 /** The names of the built-in extensions. */
 export const EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 
-/** Parses an extension. Returns it with typed arguments, or all of its problems. */
+/** Parses an Envoy extension. Returns either the extension with typed arguments or all validation problems. */
 export function parseExtension({
   Name,
   Arguments,

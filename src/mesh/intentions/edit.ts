@@ -1,8 +1,8 @@
 /**
  * Edits a single intention: takes the current service-intentions entry and returns the new entry, which is then written
- * like any other.
+ * like any other config entry.
  *
- * Consul has two intention APIs. The current one identifies an intention by source and destination. The legacy one
+ * Consul has two intention APIs. The current API identifies an intention by source and destination. The legacy API
  * assigns IDs, and cannot edit entries that were written through the current API.
  */
 import { type Intention, ServiceIntentions, SourceIntention } from '#codec'

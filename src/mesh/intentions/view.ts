@@ -6,7 +6,7 @@ import { foldCase } from '#base'
 import { Intention, type ServiceIntentions, type SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 
-/** Returns a destination's intentions in the order of its entry. */
+/** Returns a destination's intentions, in the order in which the service-intentions entry lists them. */
 export function intentionsOf(entry: ServiceIntentions): Intention[] {
   return (entry.Sources ?? []).flatMap((source) => (source === null ? [] : [intentionOf(entry, source)]))
 }
@@ -34,8 +34,8 @@ function intentionOf(entry: ServiceIntentions, source: SourceIntention): Intenti
     Action: source.Action,
     Permissions: source.Permissions,
     JWT: entry.JWT,
-    // The entry's Meta shows whether a Kubernetes custom resource manages the entry. If so, the intention must be
-    // edited in that resource.
+    // The config entry's Meta shows whether a Kubernetes custom resource manages the entry. If so, the intention must
+    // be edited in the custom resource.
     Meta: entry.Meta,
     Precedence: source.Precedence,
     CreateIndex: entry.CreateIndex,

@@ -120,8 +120,8 @@ const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname ||
 
 /**
  * Returns the listener's hosts, except those that another listener on the same port matches more specifically. A
- * listener claims its hostname even if it has no route for it. Requests for such a hostname get a 404 instead of
- * reaching the routes of a wildcard listener.
+ * listener claims its hostname even if it has no route for that hostname. Requests for such a hostname get a 404
+ * instead of reaching the routes of a wildcard listener.
  */
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)
@@ -155,14 +155,15 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
     const all = routes.flatMap(({ rules }) => rules)
     const short = hostId(gateway, listener, host)
-    // CRC-32 collisions are easy to craft, and a colliding host must not get the other host's routes.
+    // CRC-32 collisions are easy to craft. If two hosts have the same checksum, they still need distinct IDs so that
+    // neither gets the other's routes.
     const id = ids.has(short) ? `${short}~${host}` : short
     ids.add(id)
     return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
   })
 }
 
-/** Listeners that share a port serve all of their certificates; the client's SNI selects one. */
+/** Listeners that share a port serve all of their certificates; the client's SNI selects the certificate. */
 function tlsOf(together: readonly BoundListener[]): IngressTls {
   const all = together.map(({ listener }) => listener.TLS)
   return {

@@ -19,7 +19,7 @@ export interface IngressPlan {
   readonly listeners: readonly IngressListenerConfig[]
   readonly certificates: readonly IngressCertificate[]
   readonly queries: readonly UpstreamQuery[]
-  /** Derives additional upstreams from those built for `queries`. */
+  /** Derives additional upstreams from the upstreams that were built for `queries`. */
   readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
   readonly unsupported: readonly string[]
 }

@@ -38,7 +38,7 @@ export interface MeshGatewayInputs {
   readonly domain: string
   /** Empty until the datacenter's CA is initialized. */
   readonly trustDomain: string
-  /** The gateway's registration. Before it is registered, only the service name is set. */
+  /** The gateway's service registration. Until the gateway is registered, only the service name is set. */
   readonly proxy: NodeService
   readonly node: Node
   /** The merged proxy-defaults and service-defaults. */

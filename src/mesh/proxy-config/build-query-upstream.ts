@@ -73,7 +73,7 @@ export function buildQueryUpstream(
       Config,
     },
     clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
-    // A prepared query is reachable only through its listener, not by virtual IP.
+    // A prepared query upstream is reachable only through its listener, not by virtual IP.
     addresses: () => ({ shared: [], own: [] }),
   })
 }

@@ -55,7 +55,7 @@ export interface SidecarInputs extends UpstreamContext {
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
-  /** The result of buildUpstream() for collectorQuery(). */
+  /** The telemetry collector upstream: the result of buildUpstream() for collectorQuery(). */
   readonly collector?: BuiltUpstream | undefined
   /** Set in transparent proxy mode. */
   readonly transparent?: TransparentInputs | undefined
@@ -121,7 +121,10 @@ function incomplete(proxy: NodeService, what: string): never {
   throw meshError('RULESET_INCOMPLETE', { proxy: proxy.ID, what })
 }
 
-/** The bind address for a proxy registered without an address: the wildcard address in the IP family of its node. */
+/**
+ * Returns the bind address for a proxy registered without an address: the wildcard address in the same IP family as the
+ * node's address.
+ */
 export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 const LOCAL_ADDRESS_DEFAULT = '127.0.0.1'
 const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000

@@ -22,7 +22,7 @@ export interface BuiltUpstream extends ChainClusters {
 /** The clusters of a chain and the addresses of its service. */
 export interface ChainClusters {
   readonly clusters: readonly ResolvedCluster[]
-  /** Computed lazily. */
+  /** Returns the addresses at which an application may dial the service. Computed lazily. */
   readonly addresses: () => InstanceAddresses
 }
 

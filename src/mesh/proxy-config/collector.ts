@@ -1,6 +1,7 @@
 /**
  * The telemetry collector upstream (`envoy_telemetry_collector_bind_socket_dir`). Envoy sends its metrics to one of its
- * own listeners, on a Unix socket. That listener forwards them to the collector as it would to any other upstream.
+ * own listeners, on a Unix socket. That listener forwards the metrics to the collector, which is treated like any other
+ * upstream.
  */
 import { createHash } from 'node:crypto'
 import type { BuiltUpstream } from './build-upstream.ts'

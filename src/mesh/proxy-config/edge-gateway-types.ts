@@ -122,7 +122,10 @@ export interface LinkedServiceConfig {
    * destination address.
    */
   readonly Targets: readonly LinkedServiceTarget[]
-  /** TLS origination, enabled if a CA file is set. The files are paths on the gateway's host. */
+  /**
+   * The CA file for TLS origination, which is enabled if this field is set. All TLS file paths refer to the gateway's
+   * host.
+   */
   readonly CAFile: string
   readonly CertFile: string
   readonly KeyFile: string
@@ -142,7 +145,9 @@ export interface LinkedServiceConfig {
 /** The endpoints that one SNI selects. */
 export interface LinkedServiceTarget {
   readonly SNI: string
-  /** Whether this is a destination address from a config entry rather than instances from the catalog. */
+  /**
+   * Whether the target is a destination address from a config entry, rather than a set of instances from the catalog.
+   */
   readonly IsAddress: boolean
   readonly Endpoints: readonly ResolvedEndpoint[]
 }

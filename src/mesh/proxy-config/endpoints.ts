@@ -10,8 +10,8 @@ import { portProblem } from '../entries/field-checks.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
 /**
- * Returns the effective mesh gateway mode for a proxy in `datacenter`. It is `none` for a local target or if no mode is
- * set.
+ * Returns the effective mesh gateway mode for a proxy in `datacenter`. Returns `none` if the target is local or no mode
+ * is set.
  */
 export function gatewayOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
   if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
@@ -95,7 +95,10 @@ function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): Serv
  */
 export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
 
-/** The maximum weight that agents accept. Envoy rejects a cluster whose weights add up to more than 32 bits. */
+/**
+ * The maximum instance weight that agents accept. Envoy rejects a cluster if the sum of its endpoint weights does not
+ * fit in 32 bits.
+ */
 const MAX_WEIGHT = 65_535
 
 function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { Healthy: boolean; Weight: number } {
@@ -117,7 +120,9 @@ export interface InstanceAddresses {
   readonly own: readonly string[]
 }
 
-/** The tagged address in which instances declare the service-wide address. */
+/**
+ * The key of the tagged address in which instances declare the service-wide address, such as a Kubernetes ClusterIP.
+ */
 const SHARED_TAG = 'virtual'
 /** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
 const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const

@@ -39,8 +39,8 @@ export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] 
 }
 
 /**
- * Returns the paths exposed for health checks. They are meant for the agent, so only the node's address, the proxy's
- * address and loopback may use them.
+ * Returns the paths exposed for health checks. These paths are meant for the agent, so they accept connections only
+ * from the node's address, the proxy's address and loopback.
  */
 export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
   const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))

@@ -36,7 +36,8 @@ export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Co
       : []),
     ...named(config['envoy_gateway_bind_addresses']),
   ]
-  // A host name or port 0 cannot be bound, and one such listener would make Envoy reject the others too.
+  // A listener cannot bind to a host name or to port 0, and one such listener would make Envoy reject the other
+  // listeners too.
   const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
   const isAt = (one: GatewayBind) => (other: GatewayBind) => one.Address === other.Address && one.Port === other.Port
   return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)

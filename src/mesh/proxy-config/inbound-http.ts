@@ -5,7 +5,7 @@
 import { type Mesh, RequestNormalization } from '#codec'
 import type { PublicListener } from './types.ts'
 
-/** XFCC sanitizing and request normalization. */
+/** Settings for sanitizing the `x-forwarded-client-cert` (XFCC) header and for request normalization. */
 export type InboundHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
 export const inboundHttpOf = (mesh: Mesh | undefined): InboundHttp => ({

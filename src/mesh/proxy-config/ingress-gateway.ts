@@ -17,7 +17,10 @@ type Config = Readonly<Record<string, MsgpackValue>>
 /** Inputs for resolving an ingress gateway's listeners and upstream queries. */
 export interface IngressInputs extends UpstreamContext {
   readonly node: Node
-  /** Undefined if the entry does not exist; the gateway then has no listeners. */
+  /**
+   * The `ingress-gateway` config entry. Undefined if the entry does not exist, in which case the gateway has no
+   * listeners.
+   */
   readonly entry: IngressGateway | undefined
   /** The services that the entry selects, with their listener ports. */
   readonly links: readonly GatewayService[]
@@ -81,7 +84,10 @@ const hostOf = (Name: string, Domains: readonly string[], Upstream: string, sett
 
 type GatewayTls = IngressGateway['TLS']
 
-/** The listener's settings override the gateway's, but cannot disable TLS that is enabled for the whole gateway. */
+/**
+ * The listener's TLS settings override the gateway's TLS settings, but a listener cannot disable TLS if TLS is enabled
+ * for the whole gateway.
+ */
 function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): IngressTls {
   return {
     Enabled: (all?.Enabled ?? false) || (own?.Enabled ?? false),

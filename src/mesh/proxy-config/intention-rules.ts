@@ -36,7 +36,8 @@ const escaped = (name: string) => encodeURIComponent(name).replace(/[.*+?^${}()|
 
 /**
  * Returns an intention's L7 permissions. The intention's JWT requirement is copied into each allow permission that has
- * no such requirement. A proxy that reads only the permissions then never allows a request without a JWT.
+ * no JWT requirement of its own. As a result, even a proxy that reads only the permissions never allows a request
+ * without a JWT.
  */
 function permissionsOf({ Permissions, Action, JWT }: Intention): IntentionPermission[] {
   const own = (Permissions ?? []).filter((permission) => permission !== null)

@@ -73,7 +73,7 @@ function stringEnum<W extends string>(first: W, ...others: W[]): Kind<W> {
   }
 }
 
-/** Floats, because weights and milliseconds can be fractional. */
+/** Numbers are encoded as floats, because weights and millisecond values can be fractional. */
 const number = float
 
 const Endpoint: Struct<ruleset.ResolvedEndpoint> = struct('RulesetEndpoint', {

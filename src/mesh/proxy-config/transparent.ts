@@ -22,7 +22,10 @@ const NS_PER_MS = 1e6
 /** A sidecar's implicit upstreams. */
 export interface TransparentInputs {
   readonly called: readonly VirtualUpstream[]
-  /** The result of buildUpstream() for the implicitUpstreamQuery() of each element of `called`, in the same order. */
+  /**
+   * One upstream for each service in `called`, in the same order. Each is the result of buildUpstream() for that
+   * service's implicitUpstreamQuery().
+   */
   readonly upstreams: readonly BuiltUpstream[]
 }
 
@@ -82,8 +85,8 @@ export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): re
     : []
 
 /**
- * Returns the memoization key for the transparent proxy rules: the list of values that the rules depend on. Each value
- * keeps its identity while it is unchanged.
+ * Returns the memoization key for the transparent proxy rules: the list of values that the rules depend on. An
+ * unchanged value is always the same object, so keys can be compared by object identity.
  */
 export const transparentMemoKey = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses }, index) => {
@@ -111,7 +114,7 @@ const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
   pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
 
-/** The virtual IPs assigned to a service, as opposed to those that its instances claim. */
+/** Returns the virtual IPs assigned to a service, as opposed to the addresses that the service's instances declare. */
 const assignedTo = ({ called }: Pair): readonly string[] =>
   [called.Address, ...(called.Manual ?? [])].filter(isDialable).map(canonicalHost)
 
@@ -148,7 +151,8 @@ function destinationsOf(
     for (const written of (Destination.Addresses ?? []).filter(isDialable)) {
       const Address = canonicalHost(written)
       const key = `${Address} ${Destination.Port}`
-      // The terminating gateway uses the address as written in the entry, not its canonical form.
+      // The terminating gateway derives the SNI from the address as written in the config entry, not from the address's
+      // canonical form.
       const SNI = destinationSni(trustDomain, Service, Datacenter, written)
       if (serverNameProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())

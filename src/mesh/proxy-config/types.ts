@@ -34,8 +34,8 @@ export interface SidecarConfig {
   readonly Public: PublicListener
   readonly ExposedPaths: readonly ExposedPath[]
   /**
-   * The paths exposed for health checks. They are not listed in `ExposedPaths`, because a sidecar from an earlier Hanse
-   * version would open them to every client.
+   * The paths exposed for health checks. These paths are not listed in `ExposedPaths`, because a sidecar from an
+   * earlier Hanse version would then open them to every client.
    */
   readonly ExposedChecks: readonly ExposedCheck[]
   /** The opaque, user-supplied proxy configuration, including Envoy escape-hatch overrides. */
@@ -132,7 +132,7 @@ export interface NamedPort {
 export interface LocalApp {
   readonly Address: string
   readonly Port: number
-  /** If set, used instead of the address and port. */
+  /** The path of the application's Unix socket. If set, it is used instead of `Address` and `Port`. */
   readonly SocketPath: string
   readonly ConnectTimeoutMs: number
   /** Request timeout; 0 uses the data plane's default. */
@@ -153,8 +153,8 @@ export interface IntentionRule {
   /** `allow` or `deny`; empty if `Permissions` are evaluated per request. */
   readonly Action: string
   /**
-   * A JWT that every request must carry, in addition to what each permission requires. If set, every allow permission
-   * has a JWT requirement too.
+   * A JWT requirement that every request must meet, in addition to the requirements of the matching permission. If this
+   * field is set, every allow permission has a JWT requirement too.
    */
   readonly JWT: JwtRequirement | null
   readonly Permissions: readonly IntentionPermission[]
@@ -187,7 +187,7 @@ export interface ResolvedUpstream {
   readonly Listener: UpstreamListener
   readonly Protocol: string
   readonly Chain: CompiledDiscoveryChain
-  /** Cluster name by resolver node of the chain. */
+  /** Maps each resolver node of the discovery chain to its cluster name. */
   readonly ClusterOfNode: Readonly<Record<string, string>>
   /** Weighted clusters for L4 connections. The weights add up to about 100. */
   readonly Splits: readonly WeightedCluster[]
@@ -211,7 +211,7 @@ export interface TransparentRules {
 
 /** A service that the application can reach by virtual IP. Each address belongs to only one upstream. */
 export interface TransparentUpstream {
-  /** Has no listener of its own. */
+  /** The implicit upstream, which has no listener of its own. */
   readonly Upstream: ResolvedUpstream
   /** The service's virtual IPs. */
   readonly Addresses: readonly string[]
@@ -225,7 +225,7 @@ export interface TransparentDestination {
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
-  /** From the service's resolver: 0 for the default, negative for no timeout. */
+  /** The request timeout from the service's service-resolver entry: 0 for the default, negative for no timeout. */
   readonly RequestTimeoutMs: number
   readonly Target: ResolvedTarget
 }
@@ -275,12 +275,12 @@ export interface ResolvedTarget {
   readonly Endpoints: readonly ResolvedEndpoint[]
   /**
    * Whether the Hanse server is still waiting for the target's endpoints. In the meantime, a proxy keeps its current
-   * endpoints and the SPIFFE IDs that it expects from them.
+   * endpoints and the SPIFFE IDs that it expects from those endpoints.
    */
   readonly Pending: boolean
 }
 
-/** An instance of the target, or a mesh gateway on the way to it. */
+/** An instance of the target, or a mesh gateway through which the target is reached. */
 export interface ResolvedEndpoint {
   readonly Address: string
   readonly Port: number
@@ -291,7 +291,7 @@ export interface ResolvedEndpoint {
 /** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */
 export interface MeshGatewayProxyConfig {
   readonly Kind: 'mesh-gateway'
-  /** Empty for a gateway that is not registered yet. */
+  /** The gateway's service ID; empty if the gateway is not registered yet. */
   readonly ProxyID: string
   /** The name of the gateway's own service. */
   readonly Service: string

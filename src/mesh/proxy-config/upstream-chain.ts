@@ -17,7 +17,7 @@ const defaultsOf = (source: EntrySource): EntrySource => ({
   all: (kind) => (DEFAULTS_KINDS.has(kind) ? source.all(kind) : []),
 })
 
-/** Prefix of a placeholder's cluster name, so that it cannot collide with the cluster of a valid chain. */
+/** Prefix of a placeholder chain's cluster name, so that the name cannot collide with a cluster of a valid chain. */
 const PLACEHOLDER_CLUSTER_PREFIX = 'invalid'
 
 /**

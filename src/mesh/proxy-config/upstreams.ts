@@ -17,7 +17,7 @@ export interface UpstreamQuery {
   readonly name: string
   /** A named port; empty for the service as a whole. */
   readonly port: string
-  /** The default datacenter for its targets. */
+  /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
   readonly chain: ChainRequest
   readonly listener: UpstreamListener
@@ -33,7 +33,7 @@ export interface UpstreamContext {
   readonly datacenter: string
   readonly trustDomain: string
   readonly proxy: NodeService
-  /** The defaults, merged for this proxy. */
+  /** The proxy-defaults and service-defaults, merged for this proxy. */
   readonly defaults: ServiceConfigResponse
 }
 

@@ -20,30 +20,33 @@ export interface StepTimeouts {
    * ClientHello, all connect attempts, and the destination's part of the handshake.
    */
   readonly handshakeTimeoutMs: number
-  /** For receiving the complete ClientHello. */
+  /** Timeout for receiving the complete ClientHello. */
   readonly peekTimeoutMs: number
-  /** For connecting to one endpoint. */
+  /** Timeout for connecting to one endpoint. */
   readonly connectTimeoutMs: number
-  /** For all connect attempts together. */
+  /** Timeout for all connect attempts together. */
   readonly totalConnectTimeoutMs: number
 }
 
 /**
- * The callbacks through which a connection notifies its gateway. Each runs at most once per connection, and `onEnd`
- * always runs.
+ * The callbacks through which a connection notifies its gateway. Each callback runs at most once per connection, and
+ * `onEnd` always runs.
  */
 export interface ConnectionHost<C> {
   readonly clock: Clock
   readonly limits: StepTimeouts
-  /** The gateway must respond by calling `pass()` or `cut()`. */
+  /** Called when the ClientHello has been read. The gateway must respond by calling `pass()` or `cut()`. */
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
   /**
-   * The client has sent more data after the ClientHello was forwarded. The destination validates that data, and closes
-   * the connection if it is invalid.
+   * Called when the client has sent more data after the ClientHello was forwarded. The destination validates that data,
+   * and closes the connection if the data is invalid.
    */
   onHandshakeContinued(connection: C): void
-  /** The gateway must respond by calling `cut()`, as it must for `onNoEndpoint`. */
+  /**
+   * Called when the client sends no valid ClientHello or does not continue the handshake in time. After this callback,
+   * and after `onNoEndpoint`, the gateway must call `cut()`.
+   */
   onFault(connection: C, reason: 'no client hello' | 'no handshake in time', detail?: string): void
   /** @param reason - why the last attempt failed */
   onNoEndpoint(connection: C, reason: string): void
@@ -100,12 +103,12 @@ export class GatewayConnection<T> implements Drainable {
     })
   }
 
-  /** Undefined after the connection has closed. */
+  /** The client's socket; undefined after the connection has closed. */
   get client(): Socket | undefined {
     return this.#client
   }
 
-  /** A connection counts as active until relaying has started. */
+  /** Whether the connection is idle. Always false until relaying has started. */
   get quiet(): boolean {
     return this.#relay?.quiet ?? false
   }
@@ -122,7 +125,7 @@ export class GatewayConnection<T> implements Drainable {
     this.#relay?.cut()
   }
 
-  /** Tries the endpoints in order, and relays the connection to the first that accepts. */
+  /** Tries the endpoints in order, and relays the connection to the first endpoint that accepts. */
   pass(endpoints: readonly HostPort[], reasonIfNone: string): void {
     const { clock, limits } = this.#host
     this.#step = 'connecting'
@@ -138,7 +141,8 @@ export class GatewayConnection<T> implements Drainable {
   checkTimeouts(nowMs: number): boolean {
     const { handshakeTimeoutMs, peekTimeoutMs } = this.#host.limits
     if (this.#step === 'went on') {
-      // Deferred because enabling keepalive takes eight system calls, which short-lived connections can skip.
+      // Keepalive is enabled late because enabling it takes eight system calls, which short-lived connections can then
+      // skip.
       this.#relay?.keepAlive(KEEPALIVE_DELAY_MS)
       this.#step = 'kept alive'
     }
@@ -210,7 +214,7 @@ export class GatewayConnection<T> implements Drainable {
 
   #connected(upstream: Socket): void {
     const client = this.#client
-    // The client's close event follows and closes the other side.
+    // If the client's socket is destroyed, its 'close' event follows and closes the endpoint's socket.
     if (client === undefined || client.destroyed) return
     this.#step = 'handshake'
     this.#attempts = undefined

@@ -11,7 +11,7 @@ import type { GatewaySource } from './mesh-gateway.ts'
 const WAIT = '1m'
 /**
  * Polling interval for a server that runs the first version of Hanse. Such a server cannot build gateway configs, so
- * all catalog data is fetched each time.
+ * each poll fetches all catalog data.
  */
 const LEGACY_POLL_MS = 5_000
 

@@ -35,7 +35,7 @@ export interface RegistrationOptions {
 export interface GatewayDefinitionOptions {
   /** Defaults to `mesh-gateway`. */
   readonly kind?: string
-  /** How long the check may be critical before the gateway is deregistered. */
+  /** How long the gateway's health check may be critical before the gateway is deregistered. */
   readonly deregisterAfter?: string
   readonly config?: Readonly<Record<string, unknown>>
 }

@@ -76,7 +76,10 @@ export async function gatewayConfigFromCatalog(
   })
 }
 
-/** Returns an empty string if the datacenter has the mesh disabled. The gateway still routes to its servers. */
+/**
+ * Returns the trust domain, or an empty string if the datacenter has the mesh disabled. Without a trust domain, the
+ * gateway still routes to the datacenter's servers.
+ */
 async function trustDomainOf(client: HttpClient, signal: AbortSignal): Promise<string> {
   try {
     return (await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots }, { signal })).TrustDomain

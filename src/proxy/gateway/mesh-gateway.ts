@@ -34,7 +34,7 @@ export interface MeshGatewayOptions extends SniGatewayOptions {
 
 /** Whether a gateway's routes are up to date. */
 export interface MeshGatewayStatus {
-  /** Whether a proxy config has arrived. The gateway does not listen before that. */
+  /** Whether a proxy config has arrived. The gateway does not listen until the first config arrives. */
   readonly ready: boolean
   /** The current error of the proxy config source; undefined while the source works. */
   readonly sourceError: string | undefined
@@ -76,7 +76,7 @@ export class MeshGateway {
     return { ready: this.#updates > 0, sourceError: this.#sourceError, updates: this.#updates }
   }
 
-  /** Stops accepting connections, and resolves when the open ones have closed or the timeout expires. */
+  /** Stops accepting connections, and resolves when the open connections have closed or the timeout expires. */
   drain(timeoutMs: number): Promise<void> {
     return this.gateway.drain(timeoutMs)
   }

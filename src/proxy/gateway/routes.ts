@@ -10,7 +10,7 @@ import { proxyError } from '../errors.ts'
 /** Maximum number of exact and wildcard routes in one table. */
 export const MAX_ROUTES = 100_000
 
-/** Matches any name with one or more labels before `suffix`, which starts with a dot. */
+/** A route that matches any SNI with one or more labels before `suffix`, which starts with a dot. */
 export interface WildcardRoute {
   readonly suffix: string
   readonly endpoints: readonly HostPort[]
@@ -28,7 +28,7 @@ export interface SniRoutes {
 export interface GatewayRoute {
   readonly name: string
   readonly endpoints: readonly HostPort[]
-  /** The destination datacenter, if it is remote. */
+  /** The destination datacenter; undefined if the destination is in the local datacenter. */
   readonly datacenter: string | undefined
 }
 
@@ -92,7 +92,10 @@ export class Routes {
     this.#wildcards = new Map(table.wildcards.map(({ suffix, endpoints }) => [suffix.toLowerCase(), endpoints]))
   }
 
-  /** Returns the exact route for a name, or else the wildcard with the longest suffix. `sni` must be lower case. */
+  /**
+   * Returns the exact route for an SNI, or else the matching wildcard route with the longest suffix. `sni` must be
+   * lower case.
+   */
   match(sni: string): GatewayRoute | undefined {
     const exact = this.#exact.get(sni)
     if (exact) return this.#found(sni, exact)

@@ -40,7 +40,7 @@ import { TrafficCounters } from './traffic-counters.ts'
 export interface GatewayLimits extends StepTimeouts {
   /**
    * Maximum number of established connections, that is, connections whose client has sent more than its ClientHello. At
-   * the limit, the client network with the most connections loses its oldest connection.
+   * the limit, the gateway closes the oldest connection of the client network that has the most connections.
    */
   readonly connections: number
   /**
@@ -68,11 +68,17 @@ export interface SniGatewayOptions {
   readonly port: number
   /** Additional addresses to listen on. */
   readonly alsoAt?: readonly HostPort[]
-  /** Additional addresses that this host may not have yet, or ever. Binding them is retried until it succeeds. */
+  /**
+   * Additional listen addresses that may be assigned to this host later, or never. Binding each address is retried
+   * until it succeeds.
+   */
   readonly whenAvailable?: readonly HostPort[]
   /** The name of the setting that chose the port, for error messages. */
   readonly setting?: string
-  /** The gateway's advertised addresses. They are never used as a destination, which would cause a forwarding loop. */
+  /**
+   * The gateway's advertised addresses. The gateway never forwards to these addresses, because that would cause a
+   * forwarding loop.
+   */
   readonly ownAddresses?: readonly HostPort[]
   readonly limits?: Partial<GatewayLimits>
   readonly clock?: Clock
@@ -103,14 +109,20 @@ interface Routed {
 
 type Connection = GatewayConnection<Routed>
 
-/** How often the timeouts of new connections are checked, which is also their precision. */
+/**
+ * The interval at which the timeouts of new connections are checked. The interval also determines the precision of
+ * those timeouts.
+ */
 const TIMEOUT_CHECK_MS = 250
 /**
  * Maximum number of distinct keys that the rate-limited log tracks. A limit is needed because the keys include the SNI,
  * which clients choose.
  */
 const MAX_LOG_KEYS = 16
-/** The offset at which the ClientHello's random ends: record header, handshake header, version, and 32 random bytes. */
+/**
+ * The offset at which the ClientHello's `random` field ends: record header, handshake header, version, and 32 random
+ * bytes.
+ */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
 
@@ -136,9 +148,12 @@ export class SniGateway {
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
   #routes = new Routes(NO_ROUTES)
-  /** Set while any connection has a timeout to check. */
+  /** The timer for timeout checks. Set while any connection has a timeout to check. */
   #timeoutTimer: Timer | undefined
-  /** Cached because every connection needs it, and the system call takes longer than a route lookup. */
+  /**
+   * The listen address. Cached because every connection needs the address, and the system call takes longer than a
+   * route lookup.
+   */
   #address: HostPort
 
   constructor(options: SniGatewayOptions) {
@@ -166,7 +181,7 @@ export class SniGateway {
   }
 
   /**
-   * Listens on all addresses, or on none if one fails.
+   * Listens on all addresses. If any address cannot be bound, the gateway listens on none.
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED
    */
@@ -220,7 +235,7 @@ export class SniGateway {
     }
   }
 
-  /** Stops accepting connections, and resolves when the open ones have closed or the timeout expires. */
+  /** Stops accepting connections, and resolves when the open connections have closed or the timeout expires. */
   async drain(timeoutMs: number): Promise<void> {
     this.#closing.abort()
     for (const server of this.#servers) server.close()
@@ -319,8 +334,8 @@ export class SniGateway {
   }
 
   /**
-   * Refuses a connection that may succeed later. Only a persistent failure is logged as a warning, because a datacenter
-   * that is starting or joining is dialed before its gateways and servers are known.
+   * Refuses a connection for a reason that may be temporary. Only a persistent failure is logged as a warning, because
+   * a datacenter that is starting or joining is dialed before its gateways and servers are known.
    */
   #refuseTransient(connection: Connection, reason: string, sni: string, detail = sni): void {
     this.#log.warnIfPersistent(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))

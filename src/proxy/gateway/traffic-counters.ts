@@ -17,7 +17,7 @@ export class TrafficCounters {
   readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()
 
-  /** Counts a connection to a datacenter. Its bytes stay in the totals after it closes. */
+  /** Counts a connection to a datacenter. The connection's bytes stay in the totals after the connection closes. */
   count(datacenter: string, upstream: Socket): void {
     const open = this.#open.get(datacenter) ?? new Set()
     const connection: { upstream: Socket | undefined } = { upstream }

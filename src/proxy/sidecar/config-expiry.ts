@@ -9,7 +9,7 @@ import { type Clock, formatDuration, type Logger, type Timer } from '#base'
 
 const NS_PER_MS = 1e6
 
-/** Why a sidecar gets no updates: the agent denies its requests, or is unreachable. */
+/** Why a sidecar gets no updates: the agent denies the sidecar's requests, or the agent is unreachable. */
 export type Failure = 'refused' | 'unreachable'
 
 /** How long the last config stays in effect, by type of failure. */
@@ -59,7 +59,8 @@ export class ProxyConfigExpiry {
     }
     const nowMs = clock.nowMs()
     const hadExpired = this.#expiresAtMs <= nowMs
-    // Each grace period starts at the first failure of its type. Later failures do not extend it.
+    // The grace period for each type of failure starts at the first failure of that type. Later failures do not extend
+    // the grace period.
     this.#expiresAtMs = Math.min(this.#expiresAtMs, nowMs + this.#graceMs[failure])
     const leftMs = Math.max(0, this.#expiresAtMs - nowMs)
     if (reason !== this.#reason) {

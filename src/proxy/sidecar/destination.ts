@@ -6,7 +6,7 @@ import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RequestRoute } from '#mesh'
 
-/** Maximum number of pipelined requests on one connection. A client that exceeds it is disconnected. */
+/** Maximum number of pipelined requests on one connection. A client that exceeds this limit is disconnected. */
 export const MAX_PIPELINED = 32
 
 /** A request's destination, with its request and response header changes. */
@@ -44,7 +44,10 @@ export class DestinationAgent extends Agent {
     this.#isCurrent = isCurrent
   }
 
-  /** Closes connections to stale endpoints: idle ones now, and busy ones after their response. */
+  /**
+   * Closes connections to stale endpoints. Idle connections close immediately, and busy connections close after their
+   * response.
+   */
   closeStale(): void {
     for (const socket of Object.values(this.freeSockets).flatMap((sockets) => sockets ?? [])) {
       if (!this.#isCurrent(socket)) socket.destroy()
@@ -52,7 +55,8 @@ export class DestinationAgent extends Agent {
   }
 
   override keepSocketAlive(socket: Duplex): boolean {
-    // Node returns whether it keeps the socket, although its type declarations say void.
+    // Node's `keepSocketAlive()` returns whether the socket is kept, although the type declarations say that it returns
+    // void.
     const isKept: unknown = super.keepSocketAlive(socket)
     return isKept !== false && this.#isCurrent(socket)
   }

@@ -42,8 +42,8 @@ export class ExposedListeners {
   /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
   /**
-   * Connection slots by client network. At the limit, the network with the most connections loses its oldest
-   * connection.
+   * Connection slots by client network. At the limit, the sidecar closes the oldest connection of the network that has
+   * the most connections.
    */
   readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
   readonly #http1 = new Http1Requests()
@@ -107,7 +107,7 @@ export class ExposedListeners {
   #accept(socket: Socket, { app, connectTimeoutMs, protocol, paths }: ExposedPort): void {
     const { clock } = this.#dependencies
     socket.on('error', () => {
-      // Handled by the 'close' event that follows.
+      // Socket errors are handled by the 'close' event that follows.
     })
     this.#pending.add(socket)
     const context: RequestsContext = {
@@ -141,7 +141,8 @@ export class ExposedListeners {
 }
 
 /**
- * Opens TLS to the application without verification: it is local, and its certificate is issued for other names.
+ * Opens a TLS connection to the application without verifying its certificate, because the application is local and the
+ * SANs in its certificate do not match the local address.
  *
  * @throws the handshake's error
  */
@@ -174,7 +175,7 @@ function portsOf(proxyConfig: SidecarConfig): ExposedPort[] {
   return [...ports.values()]
 }
 
-/** @param networks - such as `10.0.0.1/32` */
+/** @param networks - CIDRs, such as `10.0.0.1/32` */
 function within(networks: readonly string[]): (address: string) => boolean {
   const list = new BlockList()
   for (const network of networks) {

@@ -45,14 +45,17 @@ export function groupHeaders(raw: readonly string[]): Map<string, readonly strin
   return values
 }
 
-/** Node decodes header bytes as Latin-1, while Envoy compares them with a rule's UTF-8. */
+/**
+ * Node decodes header bytes as Latin-1, while Envoy compares the raw bytes with the UTF-8 encoding of a rule's value.
+ */
 const asUtf8 = (bytes: string): string => (/[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes)
 
 const HOST_NAMES = [':authority', 'host']
 
 /**
  * Returns a request's headers for rule matching. The host is in `host` for HTTP/1.1 and in `:authority` for HTTP/2, and
- * an HTTP/2 client may send both. A rule on either name is therefore matched against the values of both.
+ * an HTTP/2 client may send both headers. A rule on either header is therefore matched against the values of both
+ * headers.
  */
 export function headersForMatching(raw: readonly string[]): Map<string, readonly string[]> {
   const values = groupHeaders(raw.map(asUtf8))

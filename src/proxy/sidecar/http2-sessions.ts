@@ -56,15 +56,18 @@ export class Http2Sessions {
     if (pooled.socket === undefined || pooled.destination.isCurrent(pooled.socket)) return false
     this.#forget(pooled)
     void pooled.opened.then((session) => {
-      // The session will not be pinged again, so ping it now. Otherwise its open streams would wait forever on a dead
-      // endpoint.
+      // The session has left the pool and will not be pinged again, so ping it now. Otherwise the session's open
+      // streams would wait forever on a dead endpoint.
       this.#destroyUnlessAlive(session)
       session.close()
     })
     return true
   }
 
-  /** Pings a session, and destroys it with its streams if there is no reply. Does nothing if it was pinged recently. */
+  /**
+   * Pings a session, and destroys the session and its streams if there is no reply. Does nothing if the session was
+   * pinged recently.
+   */
   ping(session: ClientHttp2Session): void {
     const nowMs = this.#context.clock.nowMs()
     if (nowMs - (this.#pingedMs.get(session) ?? Number.NEGATIVE_INFINITY) < PING_INTERVAL_MS) return

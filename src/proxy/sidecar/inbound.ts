@@ -31,7 +31,7 @@ import { configForServerName } from './named-port.ts'
 import { Http1Requests, type LocalReply, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
-/** Same response as Envoy's. */
+/** The response to a denied request, which is the same as Envoy's response. */
 const DENIAL = { status: 403, text: 'RBAC: access denied' }
 
 /**
@@ -65,7 +65,7 @@ interface InboundConnection {
   requests: RequestsConnection | undefined
 }
 
-/** Accepts mTLS connections from the mesh and forwards the allowed ones to the application. */
+/** Accepts mTLS connections from the mesh and forwards the allowed connections to the application. */
 export class Inbound {
   readonly #dependencies: ProxyDependencies
   readonly #pending: PendingConnections
@@ -74,8 +74,8 @@ export class Inbound {
   readonly #rawSockets = new Set<Socket>()
   readonly #connections = new Set<InboundConnection>()
   /**
-   * Connection slots by downstream service. At the limit, the service with the most connections loses its oldest
-   * connection.
+   * Connection slots by downstream service. At the limit, the sidecar closes the oldest connection of the service that
+   * has the most connections.
    */
   #slots = new FairSlots<InboundConnection>(MAX_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
@@ -137,13 +137,13 @@ export class Inbound {
     })
     server.on('secureConnection', (socket) => {
       this.#pending.markEstablished(socket)
-      // Renegotiation could change the client's identity after it was authorized.
+      // TLS renegotiation could change the client's identity after the client was authorized.
       socket.disableRenegotiation()
       // Half-open connections are allowed only after the handshake. Otherwise the socket would stay open when a client,
       // such as a TCP health check, disconnects during the handshake.
       socket.allowHalfOpen = true
       socket.on('error', () => {
-        // Handled by the 'close' event that follows.
+        // Socket errors are handled by the 'close' event that follows.
       })
       this.#accept(socket)
     })

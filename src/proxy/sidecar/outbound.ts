@@ -32,7 +32,9 @@ import { UnreachableEndpoints } from './unreachable-endpoints.ts'
 
 /** How long L4 connections may drain after their upstream's protocol has changed to L7. */
 const PROTOCOL_CHANGE_DRAIN_MS = 60_000
-/** Same response as Envoy's. */
+/**
+ * The response to a request that exceeds an upstream's circuit breaker limits, which is the same as Envoy's response.
+ */
 const OVERFLOW_REPLY = {
   status: 503,
   text: 'upstream connect error or disconnect/reset before headers. reset reason: overflow',
@@ -42,7 +44,9 @@ const NO_HEALTHY_UPSTREAM_REPLY = { status: 503, text: 'no healthy upstream' }
 interface OpenUpstream {
   readonly server: Server
   upstream: ResolvedUpstream
-  /** The number of open connections from the application. `requests` holds the L7 ones. */
+  /**
+   * The number of open connections from the application, both L4 and L7. The L7 connections are listed in `requests`.
+   */
   connections: number
   readonly requests: Set<RequestsConnection>
   /** The L4 connections. */
@@ -133,7 +137,7 @@ export class Outbound {
     const { metrics, refused } = this.#dependencies
     const { ID, Protocol, Limits } = open.upstream
     socket.on('error', () => {
-      // Handled by the 'close' event that follows.
+      // Socket errors are handled by the 'close' event that follows.
     })
     const isFull = Limits.MaxConnections > 0 && open.connections >= Limits.MaxConnections
     if (this.#sockets.size >= MAX_CONNECTIONS || isFull) {
@@ -243,7 +247,10 @@ export class Outbound {
     return false
   }
 
-  /** Probes an unreachable target in the background, so that no request has to wait for it. */
+  /**
+   * Probes an unreachable target in the background, so that no request has to wait for a connect attempt to that
+   * target.
+   */
   #probe(attempt: DialAttempt): void {
     this.#unreachable.failed(attempt)
     const { signal } = new AbortController()
@@ -253,7 +260,7 @@ export class Outbound {
         this.#unreachable.succeeded(attempt)
       },
       () => {
-        // The target is probed again later.
+        // The probe failed. The target is probed again later.
       },
     )
   }
@@ -265,7 +272,8 @@ export class Outbound {
       host: endpoint.Address,
       port: endpoint.Port,
       servername: target.SNI,
-      // The SPIFFE ID is checked below instead of a host name. TLS verifies the chain.
+      // The certificate's SPIFFE ID is checked below instead of a host name. The TLS library still verifies the
+      // certificate chain.
       verifyName: undefined,
       identity: this.#current.identity,
       timeoutMs: target.ConnectTimeoutMs,

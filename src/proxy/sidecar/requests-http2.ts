@@ -38,7 +38,7 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
   })
   session.on('stream', (stream, headers, _flags, raw) => {
     stream.on('error', () => {
-      // Handled by the 'close' event that follows.
+      // Errors are handled by the 'close' event that follows.
     })
     const call = callOf(headers, raw)
     const rejection = context.rejects?.(call)
@@ -82,7 +82,7 @@ async function forwardStream(
     waitForTrailers: true,
   })
   forwarded.on('error', () => {
-    // Handled by the 'close' event that follows.
+    // Errors are handled by the 'close' event that follows.
   })
   let hasResponse = false
   forwarded.on('response', (response) => {
@@ -92,7 +92,7 @@ async function forwardStream(
       stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })
       forwarded.pipe(stream)
     } catch {
-      // Node can receive some statuses that it refuses to send.
+      // Node accepts some status codes in a received response, but refuses to send those same codes.
       stream.close(constants.NGHTTP2_PROTOCOL_ERROR)
     }
   })
@@ -152,7 +152,7 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
   return Object.fromEntries([...groupHeaders(changedHeaders(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]))
 }
 
-/** Node rejects an array for some headers, even with a single element. */
+/** Node rejects an array as the value of some headers, even if the array has a single element. */
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {

@@ -31,7 +31,7 @@ export interface LocalReply {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** Same response as Envoy's. */
+/** The response to a request that has timed out, which is the same as Envoy's response. */
 export const TIMEOUT_REPLY: LocalReply = { status: 504, text: 'upstream request timeout' }
 
 /** Authorization and routing callbacks for one connection's requests. */
@@ -84,7 +84,7 @@ export class RequestsConnection implements Drainable {
   /**
    * Authorizes a request and starts tracking it.
    *
-   * @returns a function to call when it finishes; undefined if it is denied
+   * @returns a function to call when the request finishes; undefined if the request is denied
    */
   begin(request: CallRequest): (() => void) | undefined {
     if (!this.context.allows(request)) return undefined
@@ -114,7 +114,7 @@ export class Http1Requests {
       // Request timeouts are left to the application.
       requestTimeout: 0,
       keepAliveTimeout: 0,
-      // Any other upgrade could tunnel requests past the authorization checks.
+      // Only WebSocket upgrades are allowed. Any other upgrade could tunnel requests past the authorization checks.
       shouldUpgradeCallback: isWebSocket,
     })
     this.#server.maxRequestsPerSocket = 0
@@ -140,8 +140,8 @@ export class Http1Requests {
   }
 
   /**
-   * Node can parse some requests that it then refuses to forward. In that case, closes the request's connection instead
-   * of letting the error crash the process.
+   * Node can parse some requests that it then refuses to forward. If `pass` throws for this reason, this method closes
+   * the request's connection instead of letting the error crash the process.
    */
   #orClose(request: IncomingMessage, pass: () => void): void {
     try {
@@ -156,7 +156,8 @@ export class Http1Requests {
     const served = this.#served.get(request.socket)
     if (!served || ++served.pending > MAX_PIPELINED) return void request.socket.destroy()
     response.once('close', () => served.pending--)
-    // Data after an upgrade request may belong to the other protocol.
+    // Data that follows an upgrade request may be in the upgraded protocol rather than HTTP, so the connection is not
+    // reused.
     if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false
     const { connection } = served
     const call = callOf(request)
@@ -173,7 +174,7 @@ export class Http1Requests {
     proxyRequest(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
   }
 
-  /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts it. */
+  /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts the upgrade. */
   #onUpgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     const served = this.#served.get(socket)
     const call = callOf(request)
@@ -231,7 +232,7 @@ function proxyRequest(
     try {
       response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
     } catch (error) {
-      // Node can receive some statuses and reason phrases that it refuses to send.
+      // Node accepts some status codes and reason phrases in a received response, but refuses to send them.
       context.onError(error)
       request.socket.destroy()
       return

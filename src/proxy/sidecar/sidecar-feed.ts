@@ -10,7 +10,10 @@ import { type ConfigGracePeriods, ProxyConfigExpiry } from './config-expiry.ts'
 
 /** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
-/** Wait time of each blocking query, which also bounds how long lost permissions go unnoticed. */
+/**
+ * Wait time of each blocking query. The wait time also bounds how long it takes to notice that the token has lost its
+ * permissions.
+ */
 const WAIT = '1m'
 const LEAVE_TIMEOUT_MS = 2_000
 /** Statuses that mean that this proxy is not authorized or not registered. */
@@ -19,7 +22,7 @@ const DENIED_STATUSES: ReadonlySet<unknown> = new Set([401, 403, 404])
 /** Applies the configs that the agent sends. Implemented by Sidecar. */
 export interface ConfigConsumer {
   apply(proxyConfig: SidecarConfig): Promise<void>
-  /** Closes everything until the next `apply()`. */
+  /** Closes all listeners and connections until the next call of `apply()`. */
   close(): void
 }
 
@@ -107,8 +110,8 @@ function isDenied(error: unknown): boolean {
 }
 
 /**
- * Notifies the agent that a sidecar is shutting down, so that downstream services move to other instances before it
- * stops.
+ * Notifies the agent that a sidecar is shutting down, so that downstream services move to other instances before the
+ * sidecar stops.
  */
 export async function notifyAgentOfShutdown(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
   try {

@@ -43,7 +43,7 @@ export class Sidecar {
   }
 
   /**
-   * Applies a proxy config. Connections that its intentions deny are closed; all others stay open.
+   * Applies a proxy config. Connections that the config's intentions deny are closed; all other connections stay open.
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED or SOCKET_FAILED, naming the listener; the other listeners are still opened
    */
@@ -58,7 +58,8 @@ export class Sidecar {
 
   /**
    * Stops accepting inbound connections, and resolves when requests in progress have finished or the timeout expires.
-   * Outbound connections keep working until then, because the application may need them to respond.
+   * Outbound connections keep working until then, because the application may need its upstreams to finish those
+   * requests.
    */
   async drain(timeoutMs: number): Promise<void> {
     this.#inbound.stopListening()
@@ -81,7 +82,10 @@ export class Sidecar {
     this.#logged = unsupported
   }
 
-  /** Returns the same object while the content is unchanged, because a secure context is created once per object. */
+  /**
+   * Returns the TLS identity. The same object is returned while its content is unchanged, because a TLS secure context
+   * is created once per identity object.
+   */
   #identityOf({ Leaf, Roots, TLS }: SidecarConfig, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {

@@ -7,7 +7,7 @@
 import { type Clock, formatHostPort } from '#base'
 import type { DialAttempt, ResolvedTarget, SidecarConfig } from '#mesh'
 
-/** How long an endpoint that failed is tried last. */
+/** How long after a failed connect an endpoint is placed last in the dial order. */
 export const AVOID_MS = 10_000
 
 /** Tracks unreachable endpoints and targets. */

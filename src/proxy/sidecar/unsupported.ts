@@ -6,7 +6,10 @@ import type { HeaderModifiers, ServiceRoute } from '#codec'
 import { KNOWN_RETRY_CONDITIONS, type ResolvedUpstream, type SidecarConfig } from '#mesh'
 import { isModifiableHeader } from './headers.ts'
 
-/** The opaque `Config` keys that are supported, through typed fields of the proxy config. */
+/**
+ * The keys of the opaque `Config` map that the sidecar supports. Their values reach the sidecar in typed fields of the
+ * proxy config.
+ */
 const SUPPORTED: ReadonlySet<string> = new Set([
   'bind_address',
   'bind_port',

@@ -1,5 +1,6 @@
 /**
- * Explains a discovery chain in plain language, as a tree of lines that each name the config entry responsible.
+ * Explains a discovery chain in plain language, as a tree of lines. Each line names the config entry that is
+ * responsible for the behavior.
  */
 import { formatDuration } from '#base'
 import type {
@@ -13,7 +14,7 @@ import type {
 import { describeMatch } from './describe-match.ts'
 import { type ChainFacts, entryKey } from './gather-chain.ts'
 
-/** One line of the tree. The deeper lines that follow it are its children. */
+/** One line of the explanation tree. The lines that follow at a greater depth are this line's children. */
 export interface ExplainedLine {
   readonly Depth: number
   readonly Text: string
@@ -91,7 +92,8 @@ class Explanation {
     const routes = Routes ?? []
     for (const [at, route] of routes.entries()) {
       const { Match, Destination } = route?.Definition ?? {}
-      // The compiler adds the last route, a catch-all for requests that match none of the entry's routes.
+      // The discovery chain compiler appends a final catch-all route, for requests that match none of the
+      // service-router's routes.
       const isRest = at === routes.length - 1
       const words = [
         isRest ? 'all other requests' : describeMatch(Match?.HTTP ?? null),

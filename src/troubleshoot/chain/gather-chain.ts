@@ -1,5 +1,5 @@
 /**
- * Fetches the discovery chain that a source service gets, and the config entries that shape it.
+ * Fetches the discovery chain that a source service gets, and the config entries that the chain is compiled from.
  */
 import { foldCase } from '#base'
 import {

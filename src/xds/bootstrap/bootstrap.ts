@@ -17,7 +17,7 @@ import { fixedTags, parsedTags } from './stats-tags.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
-  /** Its address, or the path of a Unix socket. */
+  /** The xDS server's host and port, or the path of its Unix socket. */
   readonly at: HostPort | string
   /** How to verify the server. If absent, the connection is plaintext. */
   readonly tls?: {
@@ -35,7 +35,7 @@ export interface BootstrapOptions {
   /** The service that the proxy represents; for a gateway, the gateway's own name. */
   readonly service: string
   readonly datacenter: string
-  /** The node that the proxy is registered on, if it is not the server's node. */
+  /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
   readonly server: XdsServer
   /**
@@ -53,9 +53,12 @@ export interface BootstrapOptions {
   readonly servesLifecycle?: boolean
   readonly prometheus: {
     readonly path: string
-    /** The port of a local process that serves Envoy's metrics merged with others. */
+    /** The port of a local process that serves Envoy's metrics merged with metrics from other sources. */
     readonly backendPort?: number
-    /** Local application metrics that Envoy serves together with its own. */
+    /**
+     * The local application's metrics endpoint. Envoy serves the application's metrics together with Envoy's own
+     * metrics.
+     */
     readonly service?: ServiceMetrics
   }
   readonly omitDeprecatedTags: boolean
@@ -73,8 +76,8 @@ const ADMIN_CLUSTER = 'self_admin'
 const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
 const SERVICE_METRICS_CLUSTER = 'service_metrics'
 /**
- * The config key for a bootstrap template. It is not supported, because a template would replace the entire generated
- * configuration.
+ * The config key for a bootstrap template. Templates are not supported, because a template would replace the entire
+ * generated configuration.
  */
 const TEMPLATE_CONFIG_KEY = 'envoy_bootstrap_json_tpl'
 
@@ -149,7 +152,7 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
   ads_config: {
     api_type: 'DELTA_GRPC',
     transport_api_version: 'V3',
-    // Envoy's `node` message is about 50 kB.
+    // Send Envoy's `node` message only once per stream, because the message is about 50 kB.
     set_node_on_first_message_only: true,
     grpc_services: [
       {
@@ -220,8 +223,8 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
 }
 
 /**
- * Envoy mostly reads from its xDS stream, so without TCP keepalive it would wait forever for a server whose host is
- * gone.
+ * Envoy mostly reads from its xDS stream and rarely writes. Without TCP keepalive, Envoy would wait forever for a
+ * server whose host has gone down.
  */
 const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },

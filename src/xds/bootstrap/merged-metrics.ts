@@ -8,7 +8,10 @@ import type { HttpFilter } from '../resources/kinds.ts'
 
 /** The Prometheus path of Envoy's admin interface. */
 export const ENVOY_METRICS_PATH = '/stats/prometheus'
-/** Timeout for each of the two requests. Prometheus times out after ten seconds. */
+/**
+ * Timeout for each of the two metrics requests (to Envoy and to the application). Prometheus times out after ten
+ * seconds.
+ */
 const TIMEOUT_MS = 4_000
 
 /** The application's metrics endpoint. */
@@ -21,7 +24,10 @@ interface Merged {
   /** The path that serves the merged metrics. */
   readonly path: string
   readonly service: ServiceMetrics
-  /** The clusters for Envoy's metrics and for the application's. */
+  /**
+   * `own` names the cluster that serves Envoy's metrics, and `other` names the cluster that serves the application's
+   * metrics.
+   */
   readonly own: string
   readonly other: string
 }
@@ -31,8 +37,8 @@ const quoted = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`
 
 /**
- * A Lua filter that fetches both sets of metrics and concatenates them. If the request for the application's metrics
- * fails, they are replaced by a comment, which Prometheus ignores.
+ * A Lua filter that fetches Envoy's and the application's metrics and concatenates them. If the request to the
+ * application fails, the application's metrics are replaced by a comment line, which Prometheus ignores.
  */
 export const mergedMetrics = ({ path, service, own, other }: Merged): HttpFilter => ({
   name: 'envoy.filters.http.lua',

@@ -18,7 +18,7 @@ export class BootstrapSettings {
     this.#environment = environment
   }
 
-  /** Reads a string; undefined if it is empty. */
+  /** Reads a string setting; returns undefined if the setting is empty. */
   text(key: string): string | undefined {
     const value = this.#config[key]
     if (value === undefined || value === null || value === '') return undefined

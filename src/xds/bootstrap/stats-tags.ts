@@ -20,11 +20,14 @@ const TARGET: Readonly<Record<string, string>> = {
   full_target: String.raw`(((?:[^.]+~)?(?:[^.]+\.)?[^.]+\.[^.]+\.(?:[^.]+\.)?[^.]+\.[^.]+\.[^.]+)\.consul\.)`,
 }
 const CLUSTER = String.raw`^cluster\.`
-/** Peered services have no passthrough clusters, so their names never have this prefix. */
+/**
+ * Matches the optional prefix of a passthrough cluster's name. Peered services have no passthrough clusters, so their
+ * cluster names never have this prefix.
+ */
 const PASSTHROUGH_PREFIX = '(?:passthrough~)?'
 /**
- * Components that only have a `consul.destination.<name>` tag. They were added after the form `consul.<name>` was
- * deprecated.
+ * Cluster name components that only have a `consul.destination.<name>` tag. These components were added after the tag
+ * form `consul.<name>` was deprecated.
  */
 const ONLY_AS_DESTINATION: ReadonlySet<string> = new Set(['partition', 'peer'])
 

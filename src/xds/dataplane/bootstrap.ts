@@ -35,8 +35,8 @@ export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
   })
 
 /**
- * Handles GetEnvoyBootstrapParams: returns a proxy's identity and configuration. Requires `service:write` on its
- * service.
+ * Handles GetEnvoyBootstrapParams: returns a proxy's identity and configuration. Requires `service:write` on the
+ * proxy's service.
  */
 export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler =>
   unaryHandler(async (call) => {
@@ -49,7 +49,7 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
       const query = { service: service ? serviceOf(service) : '', mode: '', meshGatewayMode: '', upstreams: [] }
       return { node: found, proxy: service, defaults: resolveServiceConfig(entrySource(tx), query) }
     }).value
-    // A client that may not read the service must not learn that it exists.
+    // A client without `service:read` on the service must not learn that the service exists.
     if (!node || !proxy || !rights.allows.serviceRead(serviceOf(proxy))) {
       throw new GrpcError(GRPC_STATUS.notFound, 'Service not found')
     }
@@ -70,5 +70,5 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
     })
   })
 
-/** The service that a proxy represents; for a gateway, its own name. */
+/** Returns the name of the service that a proxy represents; for a gateway, the gateway's own service name. */
 const serviceOf = ({ Proxy: proxy, Service }: NodeService): string => proxy.DestinationServiceName || Service

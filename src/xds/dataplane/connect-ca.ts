@@ -30,7 +30,7 @@ export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
           }),
   )
 
-/** Handles Sign: signs a CSR if the token is authorized for the identity in it. */
+/** Handles Sign: signs a CSR if the token is authorized for the identity that the CSR requests. */
 export const sign = (endpoints: Endpoints): GrpcHandler =>
   unaryHandler(async (call) => {
     await requireToken(endpoints, call)

@@ -1,6 +1,6 @@
 /**
  * DNSService: resolves DNS queries for consul-dataplane on hosts without an agent. Results are filtered by the client's
- * token; without a token they are the same as on the DNS port.
+ * token. If the client sends no token, the results are the same as on the DNS port.
  */
 import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'

@@ -12,7 +12,7 @@ import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatu
 const TOKEN_METADATA_KEY = 'x-consul-token'
 const MISSING_TOKEN_MESSAGE =
   'An ACL token must be provided (via the `x-consul-token` metadata field) to call this endpoint'
-/** Wait time of each blocking query. The token is checked again after each one. */
+/** Wait time of each blocking query. The token is checked again after each query. */
 const WAIT_NS = 300_000_000_000
 
 /** Returns the client's token. There is no fallback to this agent's default token. */

@@ -33,7 +33,10 @@ export const WARMING_TIMEOUT_MS = 10_000
 export const PENDING_ENDPOINTS_WAIT_MS = 3_000
 /** Maximum number of unACKed CDS responses. */
 const MAX_CDS_IN_FLIGHT = 128
-/** Maximum number of unACKed LDS or RDS responses. All but the first contain only intention updates. */
+/**
+ * Maximum number of unACKed LDS or RDS responses. Every unACKed response except the first contains only intention
+ * updates.
+ */
 const MAX_LDS_RDS_IN_FLIGHT = 4
 
 /** The state of one stream. */
@@ -45,7 +48,7 @@ export class DeltaStream {
   #sent = 0
   #nowMs = 0
   #wakeMs = Infinity
-  /** Whether the last call of next() delayed a response that it could not send yet. */
+  /** Whether the last call of next() held back a response that could not be sent yet. */
   #isHolding = false
   #holdsIntentions = false
   #intentionsHeldSinceMs: number | undefined
@@ -182,7 +185,7 @@ export class DeltaStream {
 
   /**
    * Whether unused resources may be removed now. The wait for the CDS ACK has a timeout, because the warming cluster
-   * that blocks the ACK may itself be due for removal.
+   * that blocks the ACK may be one of the clusters to remove.
    */
   #mayRemove(): boolean {
     if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
@@ -215,8 +218,8 @@ export class DeltaStream {
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(ready)
-    // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for them until its
-    // timeout, and withhold the CDS ACK in the meantime.
+    // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for those resources
+    // until its fetch timeout expires, and would withhold the CDS ACK in the meantime.
     const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
     const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
     const isFirst = subscription.isWildcard && !subscription.hasResponded && subscription.known.size === 0
@@ -279,8 +282,8 @@ export class DeltaStream {
   }
 
   /**
-   * When Envoy receives a cluster or listener, it waits for the corresponding EDS or RDS resources, even if it already
-   * had them.
+   * When Envoy receives a cluster or listener, Envoy waits for the corresponding EDS or RDS resources, even if it
+   * already has those resources.
    */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_KIND[kind]

@@ -29,7 +29,7 @@ const MAX_CACHED_BYTES = 32 * 1024 * 1024
 
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
-  /** Also used to parse user-supplied messages. */
+  /** The protobuf message encoder, which is also used to parse user-supplied messages. */
   readonly messages: MessageWriter
   /** Memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
@@ -105,7 +105,9 @@ export class ResourceEncoder {
     return this.#encoded(kind, resource.name ?? '', resource)
   }
 
-  /** The inverse of encodeOne(). Streams keep only the bytes, because few ever need the decoded form. */
+  /**
+   * The inverse of encodeOne(). Streams keep only the encoded bytes, because few streams ever need the decoded form.
+   */
   decode(kind: DivisibleKind, { bytes }: EncodedResource): DivisibleResource {
     return this.messages.decoded(RESOURCE_KINDS[kind].message, messageBytes(bytes))
   }

@@ -19,8 +19,8 @@ export const FAIL_CLOSED_POLICY: FallbackPolicy = {
 
 export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
   const required = 'Extensions' in proxyConfig ? proxyConfig.Extensions.filter(({ Required }) => Required) : []
-  // With a required extension, a rejected listener must fail closed: its last good version may lack the extension that
-  // is meant to protect it.
+  // If an extension is required, a rejected listener must fail closed, because the listener's last good version may
+  // lack the extension that is meant to protect the listener.
   const closesAll = required.some(
     (each) => proxyConfig.Kind !== 'connect-proxy' || directionOf(each, '') === 'outbound',
   )

@@ -1,11 +1,11 @@
 /**
  * Chooses the fallback for a resource that Envoy rejects (NACK). Pure. In order of preference:
  *
- * 1. its substitute, which has no access logs or optional extensions;
- * 2. for a listener or route configuration, a version in which only the invalid parts are closed, that is, reject their
- *    traffic (isolation.ts);
- * 3. nothing, so that Envoy keeps its last good version. However, a listener that must fail closed is removed, and a
- *    route configuration that enforces intentions is replaced by one that responds with 503.
+ * - the resource's substitute, which has no access logs or optional extensions
+ * - for a listener or route configuration, a version in which only the invalid parts are closed, that is, reject their
+ *   traffic (isolation.ts)
+ * - nothing, so that Envoy keeps its last good version. However, a listener that must fail closed is removed, and a
+ *   route configuration that enforces intentions is replaced by a route configuration that responds with 503.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
@@ -98,8 +98,8 @@ export class Fallbacks {
     if (candidate && !subscription.isRejected(candidate)) return candidate
     if (candidate) isolation.search()
     if (kind !== 'routes' || !wanted.enforces || isolation.isSearching) return undefined
-    // Send a route configuration that rejects all requests. Removing it would not work: Envoy ignores the removal and
-    // keeps the last version, whose stale intentions override those of the listener.
+    // Send a route configuration that rejects all requests. Removing the route configuration would not work: Envoy
+    // ignores the removal and keeps the last version, whose stale intentions override the listener's intentions.
     const closed = this.#desired?.codec?.encodeOne(kind, closedRoutes(name))
     return closed && !subscription.isRejected(closed) ? closed : undefined
   }
@@ -119,7 +119,7 @@ export class Fallbacks {
 
   /**
    * Whether a listener must be removed to fail closed. That is the case if Envoy rejects every new version of the
-   * listener, and its last good version would admit downstream services that are now denied.
+   * listener, and the listener's last good version would admit downstream services that are now denied.
    */
   isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
@@ -210,7 +210,7 @@ export class Fallbacks {
     const whole = [...subscriptions].flatMap(([kind, { rejections }]) =>
       [...rejections].flatMap(([name, versions]) => {
         const isolated = this.#isolated.get(keyOf(kind, name))
-        // If the invalid parts are known, they already explain why Envoy rejects the whole resource.
+        // If the invalid parts are known, those parts already explain why Envoy rejects the whole resource.
         const shown = versions.filter(({ version }) => !isolated?.isolation.hasFaults || version === isolated.version)
         return [...new Set(shown.map(({ reason }) => reason))].map((reason) => ({ kind, names: [name], reason }))
       }),
@@ -230,8 +230,8 @@ export class Fallbacks {
       for (const [name, resource] of subscription.accepted) {
         const isPending = this.#desired?.policy.pending.has(name)
         if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
-        // If Envoy received its version on an earlier stream, the content is unknown. Assume that it references every
-        // cluster from that stream.
+        // If Envoy received its version of the resource on an earlier stream, the content of that version is unknown.
+        // Assume that the version references every cluster from the earlier stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
       }
     }

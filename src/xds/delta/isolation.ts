@@ -39,7 +39,7 @@ export interface Versions {
   readonly plain: EncodedResource | undefined
   /** The last version that Envoy ACKed on this stream. */
   readonly accepted: EncodedResource | undefined
-  /** Whether a part that Envoy rejects may fall back to its version in `accepted`. */
+  /** Whether a part that Envoy rejects may fall back to the same part in the `accepted` version of the resource. */
   readonly keepsLastGood: boolean
 }
 
@@ -86,7 +86,10 @@ export class Isolation {
   readonly #codec: ResourceCodec
   #versions: Versions
   #analysis: Analysis
-  /** The variants of each part, best first. A part is omitted if Envoy accepts none of them. */
+  /**
+   * The variants of each part, best first. A part is omitted from the resource if Envoy accepts none of the part's
+   * variants.
+   */
   #variants: readonly (readonly Variant[])[] = []
   #valid = new Set<string>()
   /** Envoy's error message by variant ID. */
@@ -94,15 +97,16 @@ export class Isolation {
   /** Rejected variants that are due for a retry. */
   #due = new Set<string>()
   /**
-   * The number of unverified parts to include in the next probe; undefined if no search is running. If 0, the probe
-   * only rechecks the parts that are considered valid, because a file that they reference may have been deleted.
+   * The number of unverified parts to include in the next probe; undefined if no search is running. If the number is 0,
+   * the probe only rechecks the parts that are considered valid, because a file that those parts reference may have
+   * been deleted.
    */
   #span: number | undefined
   /** How many faults this search has found. */
   #found = 0
   /**
    * Whether the number of parts per probe doubles after each ACK. Enabled once several invalid parts are found, because
-   * bisecting all unverified parts again for each would be slow.
+   * bisecting all unverified parts again for each invalid part would be slow.
    */
   #widens = false
   #interim: { readonly wanted: EncodedResource; readonly resource: EncodedResource } | undefined
@@ -121,7 +125,7 @@ export class Isolation {
     this.#listVariants(true)
   }
 
-  /** Keeps the results for parts that have not changed. */
+  /** Updates the versions of the resource, and keeps the probe results for parts that have not changed. */
   update(versions: Versions): void {
     const before = this.#versions
     const { wanted, plain, accepted, keepsLastGood } = versions
@@ -166,8 +170,8 @@ export class Isolation {
 
   /**
    * The version to send during a slow search for invalid parts. In this version, every changed part that is not
-   * verified yet rejects its traffic. Computed once per desired version. Undefined while Envoy's version is from an
-   * earlier stream, because every part would count as changed.
+   * verified yet rejects its traffic. Computed once per desired version. Undefined if Envoy received its current
+   * version on an earlier stream, because every part would then count as changed.
    */
   get interim(): EncodedResource | undefined {
     const { wanted, accepted } = this.#versions
@@ -244,7 +248,7 @@ export class Isolation {
     return undefined
   }
 
-  /** @param tried - the parts that the probe includes in addition to the valid ones */
+  /** @param tried - the parts that the probe includes in addition to the parts that are known to be valid */
   #trial(
     chosen: readonly (Variant | undefined)[],
     tried: readonly number[],
@@ -281,8 +285,8 @@ export class Isolation {
   }
 
   /**
-   * Whether a part appears in the resource, which requires that none of its ancestors was replaced by a variant that
-   * rejects all traffic.
+   * Whether a part appears in the assembled resource. A part appears only if none of its ancestors was replaced by a
+   * variant that rejects all traffic.
    */
   #isContained(chosen: readonly (Variant | undefined)[], index: number): boolean {
     const { parts } = this.#analysis
@@ -317,7 +321,7 @@ export class Isolation {
   #variantsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Variant> {
     if (!resource) return new Map()
     const { parts, ids, keys } = this.#analysisOf(resource)
-    // Skip parts that reject all traffic in that version: they must not be offered as a working variant.
+    // Skip the parts of `resource` that reject all traffic: such a part must not be offered as a working variant.
     const isClosed = ({ value, closed }: ResourcePart) => closed.some((each) => hashOf(each) === hashOf(value))
     return new Map(
       parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),

@@ -2,8 +2,8 @@
  * Limits the memory that clients can make their xDS streams use. Two things count: the request that is being received,
  * and any resource names and versions beyond what the proxy's configuration needs.
  *
- * At the limit, the client that uses the most memory loses its largest stream, so that no client can lock the others
- * out.
+ * At the limit, the server closes the largest stream of the client that uses the most memory, so that no client can
+ * lock other clients out.
  */
 import { GRPC_STATUS, GrpcError } from '#net'
 
@@ -12,13 +12,13 @@ const MB = 1024 * 1024
 export interface BudgetLimits {
   readonly totalBytes: number
   readonly streamBytes: number
-  /** The minimum cost of a stream, which limits the number of streams. */
+  /** The minimum number of bytes charged for each stream. This minimum limits the number of streams. */
   readonly floorBytes: number
 }
 
 /**
- * Limits for a client whose token lacks `service:write` on any service. They apply until the client is authorized to
- * receive a proxy config, and allow at most 256 streams.
+ * Limits for a client whose token has no `service:write` permission on any service. The limits apply until the client
+ * is authorized to receive a proxy config, and allow at most 256 streams.
  */
 export const ANONYMOUS_LIMITS: BudgetLimits = { totalBytes: 16 * MB, streamBytes: 4 * MB, floorBytes: 64 * 1024 }
 /**
@@ -49,7 +49,7 @@ const exhausted = () =>
 
 export class MemoryBudget {
   readonly #limits: BudgetLimits
-  /** Only clients with non-zero usage. */
+  /** The clients whose memory usage is not zero. */
   readonly #clients = new Map<string, Client>()
   readonly #evictions = new WeakMap<Account, (error: GrpcError) => void>()
   #bytes = 0
@@ -58,7 +58,7 @@ export class MemoryBudget {
     this.#limits = limits
   }
 
-  /** @param evict - closes the stream when it must make room for another */
+  /** @param evict - closes the stream when its memory is needed for another stream */
   open(client: string, evict: (error: GrpcError) => void): Account {
     let isClosed = false
     const set = (bytes: number) => {
@@ -92,7 +92,10 @@ export class MemoryBudget {
     else this.#clients.delete(name)
   }
 
-  /** On a tie the newest stream is evicted, so that the others can finish. */
+  /**
+   * Evicts the largest streams until usage is within the limit. On a tie the newest stream is evicted, so that older
+   * streams can finish.
+   */
   #makeRoom(grown: Account): void {
     while (this.#bytes > this.#limits.totalBytes) {
       const victim = largest(largest(this.#clients.values()).accounts)
@@ -113,11 +116,11 @@ export class StreamBudgets {
 }
 
 /**
- * The memory allowance per resource in a proxy's configuration. It covers the resource's name twice: in a subscription,
- * and with an initial version.
+ * The memory allowance per resource in a proxy's configuration. The allowance covers two copies of the resource's name:
+ * one in the subscription, and one in `initial_resource_versions`.
  */
 const BYTES_PER_RESOURCE = 1_024
-/** The size of an ordinary request, most of which is Envoy's list of its extensions. */
+/** The size of an ordinary request. Most of a request is the list of the extensions that Envoy supports. */
 const ORDINARY_REQUEST_BYTES = 128 * 1024
 
 /** Memory accounting for one stream. */
@@ -129,7 +132,7 @@ export class StreamMemory {
   #isAnonymous: boolean
   #keptBytes = 0
   #incomingBytes = 0
-  /** Undefined until the stream has been authorized to receive a proxy config. */
+  /** The stream's memory allowance; undefined until the stream has been authorized to receive a proxy config. */
   #allowedBytes: number | undefined
 
   /** @throws GrpcError if there is no room for the stream */
@@ -166,7 +169,8 @@ export class StreamMemory {
 
   /** Raises the stream's memory allowance once it is authorized to receive a proxy config with this many resources. */
   onGranted(resources: number): void {
-    // The allowance never shrinks, because Envoy unsubscribes from resources only after it has been sent their removal.
+    // The allowance never shrinks, because Envoy unsubscribes from a resource only after the server has sent the
+    // resource's removal.
     this.#allowedBytes = Math.max(this.#allowedBytes ?? 0, resources * BYTES_PER_RESOURCE)
     if (this.#isAnonymous) {
       this.#isAnonymous = false

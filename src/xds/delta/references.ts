@@ -1,6 +1,7 @@
 /**
- * Finds the resources that an xDS resource references, which determine when it may be sent. References are found by
- * field name, so that resources from extensions and escape-hatch overrides are covered too.
+ * Finds the resources that an xDS resource references. These references determine when the referencing resource may be
+ * sent. References are found by field name, so that resources from extensions and escape-hatch overrides are covered
+ * too.
  */
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
@@ -25,7 +26,7 @@ function findReferences(root: unknown): References {
   const children = new Set<string>()
   const clusters = new Set<string>()
   let enforces = false
-  /** @param key - the name of the field that holds the value or its list */
+  /** @param key - the name of the field that holds `value`, or that holds the list that contains `value` */
   const visit = (value: unknown, key: string, outerKey: string): void => {
     if (typeof value === 'string') {
       if (key === 'route_config_name') children.add(value)

@@ -17,8 +17,8 @@ type RouteMatch = NonNullable<Route['match']>
 export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
 
 /**
- * One part of a listener or route configuration: a filter chain, virtual host or route. The first part is special: it
- * is the frame, which holds all remaining fields.
+ * One part of a listener or route configuration: a filter chain, virtual host or route. The first part, called the
+ * frame, is special: it holds all fields of the resource that belong to no other part.
  */
 export interface ResourcePart {
   /** Identifies the part in reports and across versions of the resource. */
@@ -116,7 +116,7 @@ function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration
     (domain) => domain,
   )
   const isOwn = (domain: string) => claims.get(domain)?.length === 1 && /^[!-~]+$/.test(domain)
-  /** The rejecting routes that match more paths than the configured routes that they replace. */
+  /** The replacement routes that reject traffic and match more paths than the configured routes did. */
   const widened = new Set<Route>()
   const ranges = hosts.map(({ routes = [], ...host }) => {
     const at = parts.length
@@ -162,7 +162,7 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
 export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
 
 /**
- * Returns a rejecting route for everything under the literal prefix of the original route's path. Returns no route if
+ * Returns a route that rejects all requests under the literal prefix of the original route's path. Returns no route if
  * that prefix matches every path, because such a route would not be specific to one service.
  */
 function widenedRoutes(match: RouteMatch): Route[] {
@@ -177,15 +177,15 @@ function widenedRoutes(match: RouteMatch): Route[] {
 function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: RouteMatch): string {
   const regex = safe_regex?.regex
   if (regex === undefined) return path ?? prefix ?? path_separated_prefix ?? ''
-  // A character before `*`, `?` or `{` may be absent.
+  // A character that is followed by `*`, `?` or `{` may be optional, so it is not part of the literal prefix.
   const [, literal = ''] = /^(?:\(\?i\))?\^?((?:(?:[^\\^$.|?*+()[\]{}]|\\\W)(?![*?{]))*)/.exec(regex) ?? []
   return literal.replace(/\\(.)/g, '$1')
 }
 
 /**
- * Reorders routes so that a rejecting route from widenedRoutes() does not shadow other routes that it overlaps. The
- * rejecting route moves down to just before the first route with a shorter prefix. It cannot move further, or its
- * requests would fall through to that route.
+ * Reorders routes so that a rejecting route from widenedRoutes() does not shadow the routes that it overlaps. The
+ * rejecting route moves down to just before the first route with a shorter prefix. If the rejecting route moved
+ * further, its requests would match the route with the shorter prefix instead.
  */
 function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>): Route[] {
   const moved: Route[] = []

@@ -29,7 +29,7 @@ const TOKEN_METADATA_KEY = 'x-consul-token'
 const CONFIG_WAIT_MS = 300_000
 /** Delay before retrying after the proxy config failed to build. */
 const RETRY_MS = 1_000
-/** Backoff before resending NACKed resources. It doubles with each attempt. */
+/** Backoff before resending NACKed resources. The delay doubles with each attempt. */
 const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
@@ -90,7 +90,8 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
       void session.watchConfig(call.metadata(TOKEN_METADATA_KEY), signal).catch(end)
       void session.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
-      // Avoid `yield*` on another generator: it would keep each response in memory until the next response is sent.
+      // Avoid `yield*` on another generator: the inner generator would keep each response in memory until the next
+      // response is sent.
       while (!signal.aborted) for (const response of await session.next(signal)) yield responseBytes(response)
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
@@ -139,8 +140,8 @@ function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Pro
 }
 
 /**
- * Identifies the proxy from Envoy's node. A proxy that is not registered with this server's agent includes its catalog
- * node name.
+ * Identifies the proxy from Envoy's `node` message. If the proxy is not registered with this server's agent, the
+ * message includes the proxy's catalog node name.
  */
 const nameOf = ({ id, nodeName: node }: EnvoyNode): NamedProxy => (node === '' ? { id } : { id, node })
 
@@ -367,7 +368,7 @@ class DeltaSession {
     }
   }
 
-  /** Returns the next responses to send; there may be none after a change. */
+  /** Returns the next responses to send. The list may be empty if a change needs no response. */
   async next(signal: AbortSignal): Promise<readonly DeltaResponse[]> {
     if (this.#waits) {
       await this.#changed.promise

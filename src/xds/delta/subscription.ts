@@ -32,7 +32,7 @@ export interface InFlight {
 export class Subscription {
   isWildcard = false
   readonly names = new Set<string>()
-  /** The versions that Envoy was sent, or reported from an earlier stream. */
+  /** The version of each resource that was sent to Envoy, or that Envoy reported having from an earlier stream. */
   readonly known = new Map<string, string>()
   /** Subscribed names for which Envoy waits for a response. */
   readonly awaited = new Set<string>()
@@ -52,7 +52,7 @@ export class Subscription {
    * isolated.
    */
   readonly #suspects: ReadonlySet<string>[] = []
-  /** Oldest first. */
+  /** The responses that Envoy has neither ACKed nor NACKed, oldest first. */
   readonly inFlight: InFlight[] = []
   /** Whether Envoy has received a response, even an empty one. */
   hasResponded = false
@@ -132,8 +132,9 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
     const { resources, removed } = response
-    // An updated EDS cluster counts as unusable until the ACK, because it warms within a round trip. An updated DNS
-    // cluster does not count, because it may never warm, and its old version keeps serving.
+    // An updated EDS cluster counts as unusable until Envoy ACKs it, because the cluster finishes warming within a
+    // round trip. An updated DNS cluster stays usable: the new version may never finish warming, and the old version
+    // keeps serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)
@@ -160,7 +161,7 @@ export class Subscription {
     for (const name of removed) this.accepted.delete(name)
   }
 
-  /** @returns the rejected resource, if it was the only resource in the response and the rejection is new */
+  /** @returns the rejected resource, if the response contained no other resource and the rejection is new */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
     // Envoy may have applied any part of the response.
     for (const name of removed) {

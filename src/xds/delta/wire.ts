@@ -1,7 +1,7 @@
 /**
- * Hand-written protobuf codec for delta xDS requests and responses. It is hand-written for two reasons. Envoy repeats
- * its `node` message (about 50 KB) in every request, and most of it can be skipped. Also, a resource that many proxies
- * receive has to be encoded only once.
+ * Hand-written protobuf codec for delta xDS requests and responses. The codec is hand-written for two reasons. First,
+ * Envoy repeats its `node` message (about 50 KB) in every request, and most of that message can be skipped. Second, a
+ * resource that many proxies receive has to be encoded only once.
  *
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
@@ -15,15 +15,15 @@ export interface EnvoyNode {
   readonly id: string
   /** The catalog node name from Envoy's node metadata; empty if absent. */
   readonly nodeName: string
-  /** Such as `1.40.0`; empty if not reported. */
+  /** Envoy's version, such as `1.40.0`; empty if not reported. */
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
 }
 
-/** A decoded request. The node stays undecoded, since it is the same in every request. */
+/** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
 export interface DecodedRequest extends Omit<DeltaRequest, 'kind'> {
-  /** Undefined for a type that is not served. */
+  /** The requested resource type; undefined if this server does not serve that type. */
   readonly kind: ResourceKind | undefined
   readonly typeUrl: string
   readonly node: Uint8Array | undefined
@@ -40,7 +40,10 @@ const KIND_OF_URL = new Map(
 export const MAX_NAMES_PER_REQUEST = 100_000
 /** Maximum size of the proxy ID and of each metadata string that is read. */
 export const MAX_NODE_TEXT_BYTES = 2_048
-/** Maximum size of a NACK's error message. Envoy appends the whole resource to some of these messages. */
+/**
+ * Maximum size of a NACK's error message. A limit is needed because Envoy appends the whole resource to some error
+ * messages.
+ */
 export const MAX_REASON_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
 
@@ -172,8 +175,8 @@ function fieldOf(message: Uint8Array, number: number): Uint8Array {
 }
 
 /**
- * Extracts the message from the output of resourceBytes(): the response's resource, then its `Any`, then that `Any`'s
- * value.
+ * Extracts the encoded Envoy message from the output of resourceBytes(). The message is nested three levels deep: in
+ * the response's `Resource`, in that resource's `Any`, and in the `value` field of the `Any`.
  */
 export const messageBytes = (resource: Uint8Array): Uint8Array => fieldOf(fieldOf(fieldOf(resource, 2), 2), 2)
 
@@ -183,7 +186,10 @@ const writer = new BinaryWriter()
 /** Returns the total length of the chunks. */
 export const lengthOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0)
 
-/** Uses an unpooled buffer: a long-lived slice of the pool would keep its whole slab in memory. */
+/**
+ * Concatenates chunks into an unpooled buffer. A long-lived slice of Node's buffer pool would keep the whole pool slab
+ * in memory.
+ */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   const all = Buffer.allocUnsafeSlow(lengthOf(parts))
   let at = 0

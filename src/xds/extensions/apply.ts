@@ -1,8 +1,8 @@
 /**
  * Applies the Envoy extensions that are configured for a sidecar or API gateway, in order.
  *
- * A required extension that cannot be applied fails closed: the listeners that it targets are removed, because they may
- * rely on the extension for protection. An optional extension that fails changes nothing.
+ * A required extension that cannot be applied fails closed: the listeners that the extension targets are removed,
+ * because those listeners may rely on the extension for protection. An optional extension that fails changes nothing.
  */
 import { messageOf } from '#base'
 import {
@@ -59,8 +59,8 @@ export function withExtensions(
   context: RenderContext,
 ): ProxyResources {
   const classifier = new ResourceClassifier(proxy)
-  // The Lambda extension is configured on the upstream service but applied by the downstream proxy. It is applied once
-  // per service, even if several upstreams point to that service.
+  // The Lambda extension is configured on the upstream service but applied by the downstream proxy. The extension is
+  // applied once per service, even if several upstreams point to that service.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
     (Chain.EnvoyExtensions ?? [])

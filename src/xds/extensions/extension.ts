@@ -1,5 +1,5 @@
 /**
- * Building blocks for Envoy extensions: changes to individual resources, and the clusters that they need.
+ * Building blocks for Envoy extensions: changes to individual resources, and the clusters that extensions need.
  */
 import type { ExtensionTarget, GrpcTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
@@ -14,7 +14,7 @@ export type Direction = 'inbound' | 'outbound'
 /** The view of a proxy that extensions need. */
 export interface ExtendedProxy {
   readonly extensions: readonly ProxyExtension[]
-  /** All of its upstreams. */
+  /** All upstreams of the proxy. */
   readonly upstreams: readonly ResolvedUpstream[]
   readonly clusters: readonly ResolvedCluster[]
   /** The names of the proxy's inbound listeners. */
@@ -33,7 +33,7 @@ export type ClassifiedResource = {
     readonly kind: K
     readonly resource: ProxyResources[K][number]
     readonly direction: Direction
-    /** The upstream that the resource belongs to; undefined if it is not specific to one. */
+    /** The upstream that the resource belongs to; undefined if the resource is not specific to one upstream. */
     readonly upstream: string | undefined
   }
 }[ResourceKind]
@@ -101,7 +101,10 @@ export const withNetworkFilter = (listener: Listener, added: Filter): Listener =
       : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
   )
 
-/** The service that an extension calls: its cluster name, and any cluster that must be added for it. */
+/**
+ * The service that an extension calls: the service's cluster name, and any cluster that must be added to reach the
+ * service.
+ */
 export interface TargetCluster {
   readonly cluster: string
   readonly timeout: string

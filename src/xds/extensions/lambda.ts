@@ -45,7 +45,10 @@ export function lambda(
   }
 }
 
-/** Returns the clusters of the upstream's own service, excluding other services that its chain routes to. */
+/**
+ * Returns the clusters of the upstream's own service, excluding the clusters of other services that the upstream's
+ * discovery chain routes to.
+ */
 const ownClusters = ({ Name, Chain, ClusterOfNode }: ResolvedUpstream): readonly string[] =>
   Object.entries(ClusterOfNode).flatMap(([node, cluster]) => {
     const target = Chain.Targets?.[Chain.Nodes?.[node]?.Resolver?.Target ?? '']

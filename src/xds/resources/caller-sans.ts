@@ -16,9 +16,9 @@ const URI_UNSAFE_NAME = `${ANY}[^\\w./-]${ANY}`
 const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**
- * Matches every service in the trust domain. The same CA also signs certificates for agents, servers and mesh gateways,
- * which intentions do not cover. Without this check, an RBAC filter that lists only the denied services would accept
- * those certificates.
+ * Matches every service in the trust domain. The mesh CA also signs certificates for agents, servers and mesh gateways,
+ * and intentions do not cover those identities. Without these SAN matchers, an RBAC filter that lists only the denied
+ * services would accept those certificates.
  */
 export const anyServiceSanMatchers = (trustDomain: string): SubjectNames => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },

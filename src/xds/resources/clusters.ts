@@ -86,7 +86,7 @@ function targetCluster(
   }
 }
 
-/** Returns the upstream whose settings apply to a cluster: the first that routes to it. */
+/** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
 export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>
   upstreams.find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
 
@@ -94,8 +94,8 @@ export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: 
 export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
 
 /**
- * Keeps all requests on a target while it has a healthy endpoint. By default, Envoy starts to fail over a share of the
- * requests when fewer than 72 % of the endpoints are healthy.
+ * Keeps all requests on a target as long as the target has a healthy endpoint. By default, Envoy starts to fail over a
+ * share of the requests when fewer than 72 % of the endpoints are healthy.
  */
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 

@@ -106,7 +106,10 @@ function exceptAt(ports: readonly number[]): Predicate {
   return { not_match: rules.length === 1 ? rules[0]! : { or_match: { rules } } }
 }
 
-/** Returns one cluster per destination address. Its SNI tells the terminating gateway where to connect. */
+/**
+ * Returns one cluster per destination address. The terminating gateway determines the destination from the cluster's
+ * SNI.
+ */
 export const destinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
     name: Name,

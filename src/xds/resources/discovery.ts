@@ -52,7 +52,7 @@ export const dnsCluster = (
   load_assignment,
 })
 
-/** Settings for a DNS cluster whose addresses change frequently: Envoy resolves it every second. */
+/** Settings for a DNS cluster whose addresses change frequently: Envoy resolves the host name every second. */
 export const fastDnsCluster = (dnsType: DnsDiscoveryType, load_assignment: LoadAssignment): Partial<Cluster> => ({
   cluster_type: {
     name: 'envoy.clusters.dns',

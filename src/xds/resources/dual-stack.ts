@@ -1,7 +1,9 @@
 /**
- * Dual-stack sidecars (`dual_stack` in the proxy's `Config`): the listeners that receive redirected connections accept both IP families.
+ * Dual-stack sidecars (`dual_stack` in the proxy's `Config`): the listeners that receive redirected connections accept
+ * both IP families.
  *
- * It is opt-in because Envoy rejects a listener if it cannot bind one of its addresses, as on a host without IPv6.
+ * Dual-stack mode is opt-in because Envoy rejects a listener if any of the listener's addresses cannot be bound, as
+ * happens on a host without IPv6.
  */
 import { isIPv6 } from 'node:net'
 import type { SidecarConfig } from '#mesh'

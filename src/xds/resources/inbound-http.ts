@@ -15,7 +15,8 @@ import { REQUEST_READER, requestReader } from './request-reader.ts'
 export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
 /**
- * Options for one inbound HTTP listener or filter chain. Its `filters` run after the filters that enforce intentions.
+ * Options for one inbound HTTP listener or filter chain. The filters in `filters` run after the filters that enforce
+ * intentions.
  */
 export interface InboundHandling extends Omit<HttpHandling, 'more'> {
   readonly mesh: MeshHttp

@@ -69,8 +69,8 @@ function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
 
 /**
  * Whether an extension, or a log or tracing format that uses metadata, could read the components of the downstream
- * service's SPIFFE ID. Otherwise the ID is not parsed, because parsing costs more than everything else that a sidecar
- * does per request.
+ * service's SPIFFE ID. If nothing reads them, the SPIFFE ID is not parsed, because parsing costs more than everything
+ * else that a sidecar does per request.
  */
 const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolean =>
   Extensions.length > 0 ||
@@ -242,7 +242,10 @@ const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: Expos
   path.Protocol !== 'https' &&
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
 
-/** Skips certificate verification: the application is local, and its certificate is issued for other names. */
+/**
+ * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
+ * local address.
+ */
 const ANY_CERTIFICATE: TransportSocket = {
   name: 'tls',
   typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {

@@ -36,7 +36,8 @@ export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: Ingres
       common_tls_context: {
         tls_params: tlsParameters(TLS),
         tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS })),
-        // Clients in the mesh may present their own certificate.
+        // If the listener serves the gateway's leaf certificate, clients in the mesh may present a client certificate,
+        // which is verified against the CA roots.
         ...(TLS.Certificates.length === 0
           ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS } }
           : {}),

@@ -132,8 +132,9 @@ function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Princi
 }
 
 /**
- * Returns the RBAC permissions for the requests whose result differs from the default. The first matching permission
- * wins, so earlier permissions with the opposite result are excluded.
+ * Returns the RBAC permissions for the requests whose result (allow or deny) differs from the default policy. The first
+ * matching intention permission wins, so requests that match an earlier permission with the opposite result are
+ * excluded.
  */
 function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: Access): Permission[] {
   const isNormalized = !Normalization?.InsecureDisablePathNormalization
@@ -144,8 +145,8 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
     if (tokens.length > 0) {
-      // Without a valid JWT the permission acts as a deny. Like any deny, it then matches an ambiguous request if any
-      // one interpretation of the request matches.
+      // For a request without a valid JWT, the permission acts as a deny. Like any deny, the permission then matches an
+      // ambiguous request if at least one interpretation of the request matches.
       const covered = matching(false)
       const granted = [matching(true), ...tokens]
       listed.push(

@@ -1,6 +1,6 @@
 /**
  * Post-quantum hybrid key exchange (X25519MLKEM768), which protects recorded traffic against future quantum computers.
- * It is offered first, and used if the peer supports it too.
+ * Envoy offers the hybrid group first, and uses it if the peer supports it too.
  */
 import type { Message } from '../messages.ts'
 import type { Cluster, Listener, ProxyResources, TransportSocket } from './kinds.ts'
@@ -18,7 +18,10 @@ const MIN_ENVOY_VERSION = [1, 36, 2]
  */
 const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
 
-/** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
+/**
+ * Adds the key exchange groups to every TLS context that does not configure its own groups, if this Envoy supports the
+ * hybrid groups.
+ */
 export function withHybridKeys(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
   if (tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(version, MIN_ENVOY_VERSION)) return resources
   return {
@@ -37,7 +40,7 @@ export function withHybridKeys(resources: ProxyResources, { version, tls }: Envo
 type Context = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 type Parameters = NonNullable<Context['tls_params']>
 
-/** Hybrid key exchange needs TLS 1.3, which Envoy uses as a client only if configured to. */
+/** Hybrid key exchange needs TLS 1.3. As a client, Envoy uses TLS 1.3 only if it is explicitly enabled. */
 const ALLOW_TLS_1_3: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
 /**

@@ -17,7 +17,7 @@ export interface ListenerSettings {
   readonly accessLogs: AccessLogs
   /** Replaces the default tracing configuration. */
   readonly tracing?: Manager['tracing'] | undefined
-  /** 0 uses Envoy's default. */
+  /** The maximum size of request headers, in KiB; 0 uses Envoy's default. */
   readonly maxHeadersKb: number
 }
 

@@ -31,7 +31,7 @@ const REMOTE_CONNECT_TIMEOUT_MS = 1_000
 /** Cluster settings that recover quickly when a remote gateway moves or disappears. */
 export const REMOTE_GATEWAY_SETTINGS: Partial<Cluster> = {
   // Ejects an unreachable gateway. The first ejection lasts only a second, because the gateway may just not be
-  // listening yet. If most gateways are ejected, panic mode uses all of them.
+  // listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
   outlier_detection: {
     ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
     max_ejection_percent: 100,
@@ -78,7 +78,10 @@ interface Destination {
 }
 
 interface NamedDestination extends Destination {
-  /** The SNI pattern for the filter chain; undefined if the cluster is selected only by its own name. */
+  /**
+   * The SNI pattern for the filter chain; undefined if the cluster is selected only by an SNI that equals the cluster's
+   * name.
+   */
   readonly asked?: string
   readonly statistics: string
 }
@@ -107,8 +110,8 @@ function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGateway
 }
 
 /**
- * Returns the destinations for this datacenter's Hanse servers: one per server, plus one that reaches any server, for
- * clients that do not know a server's node name yet.
+ * Returns the destinations for this datacenter's Hanse servers. There is one destination per server. An extra
+ * destination reaches any server, for clients that do not know a server's node name yet.
  */
 function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayProxyConfig): NamedDestination[] {
   if (!ExposesServers || Servers.length === 0) return []

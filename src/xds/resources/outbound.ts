@@ -24,9 +24,9 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 })
 
 /**
- * The route configuration of an upstream. Listeners always get it by RDS, under a name that does not depend on config
- * entries. With inline routes, a change to the discovery chain would replace the listener, and connections that are
- * open on the old listener would keep routing to removed clusters.
+ * Returns the route configuration of an upstream. Listeners always get their routes by RDS, under a name that does not
+ * depend on config entries. With inline routes, a change to the discovery chain would replace the listener, and
+ * connections that are open on the old listener would keep routing to removed clusters.
  */
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isL7Protocol(upstream.Protocol)) return []
@@ -35,8 +35,8 @@ export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUps
 }
 
 /**
- * The two possible names of an upstream's route configuration. The first is the upstream's ID. The second is unique,
- * and is used if another upstream has the same ID.
+ * Returns the two possible names of an upstream's route configuration. The first name is the upstream's ID. The second
+ * name is unique, and is used if another upstream has the same ID.
  */
 export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
   ID,
@@ -70,7 +70,7 @@ export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
 /**
  * Returns the network filter for connections to an upstream.
  *
- * @param routes - the name of its route configuration
+ * @param routes - the name of the upstream's route configuration
  */
 export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream

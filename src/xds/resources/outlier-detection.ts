@@ -18,12 +18,13 @@ const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
 
 /**
- * Ejects on connection failures only. A 5xx response comes from the application, so it says nothing about the gateway
- * that carried it.
+ * Ejects on connection failures only. A 5xx response comes from the application, so the response says nothing about the
+ * health of the gateway in between.
  */
 const EJECT_UNREACHABLE: OutlierDetection = {
   split_external_local_origin_errors: true,
-  // Lower than the number of attempts for one request, so that the request's remaining retries go to another endpoint.
+  // This threshold is lower than the number of attempts for one request, so that the request's remaining retries go to
+  // another endpoint.
   consecutive_local_origin_failure: 2,
   enforcing_consecutive_5xx: 0,
   max_ejection_percent: ALL,
@@ -33,8 +34,8 @@ const EJECT_UNREACHABLE: OutlierDetection = {
 }
 
 /**
- * Uses a longer ejection time for an unreachable datacenter. No health check reports that condition, and each new
- * attempt to reach the datacenter delays a request by the connect timeout.
+ * Uses a longer ejection time for an unreachable datacenter. No health check reports that a datacenter is unreachable,
+ * and each new attempt to reach the datacenter delays a request by the connect timeout.
  */
 const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
   ...EJECT_UNREACHABLE,
@@ -49,9 +50,9 @@ const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
 export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => leavingOneHealthyEndpoint(endpoints, {})
 
 /**
- * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one. A gateway also looks
- * unreachable if the service behind it has no instances. If all gateways were ejected, requests would keep failing
- * after that service recovers.
+ * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one gateway. A gateway
+ * also looks unreachable if the service behind the gateway has no instances. If all gateways were ejected, requests
+ * would keep failing after that service recovers.
  */
 export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection =>
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
@@ -75,7 +76,7 @@ export function targetOutliers(
     if (index >= lastUsable) {
       return remote && !isConfigured ? gatewayOutliers(Endpoints) : leavingOneHealthyEndpoint(Endpoints, configured)
     }
-    // A passive health check combined with failover means that 5xx responses should trigger failover too.
+    // If the user configured both a passive health check and failover, 5xx responses should trigger failover too.
     if (isConfigured)
       return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (remote) return EJECT_UNREACHABLE_DATACENTER

@@ -36,7 +36,7 @@ export function rateLimit({ max, perFill, fillMs, enabled = 100, enforced = 100 
   })
 }
 
-/** Returns the filter that enforces the per-route limits; empty if there are none. */
+/** Returns the filter that enforces the per-route rate limits; empty if no limit is configured. */
 export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
   limits.length === 0
     ? []

@@ -6,7 +6,7 @@ import type { MessageWriter } from '../messages.ts'
 
 /** The build information that an Envoy reports. */
 export interface EnvoyBuild {
-  /** Such as `1.40.0`; empty if unknown. */
+  /** Envoy's version, such as `1.40.0`; empty if unknown. */
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`. */
   readonly tls: string

@@ -69,7 +69,7 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
 }
 
-/** An absent header must match an inverted condition. Envoy's `invert_match` would not match it. */
+/** An absent header must match an inverted condition, but Envoy's `invert_match` does not match an absent header. */
 function headerRule(condition: HeaderCondition, grants: boolean): Permission {
   const string_match = stringMatch(condition)
   if (!string_match) return { header: headerMatch(condition) }

@@ -17,9 +17,12 @@ export const REQUEST_READER = 'hanse.request_readings'
 export const READINGS = {
   /** Set if the path is malformed, or the script has failed. */
   invalid: 'invalid',
-  /** The RFC 3986 normalized path. Set only if the path is ambiguous. */
+  /** The key of the RFC 3986 normalized path. Set only if the path is ambiguous. */
   exact: 'exact',
-  /** The path as a lenient HTTP server decodes it. Set only if it differs from the `exact` path. */
+  /**
+   * The key of the path as a lenient HTTP server decodes it. Set only if the decoded path differs from the `exact`
+   * path.
+   */
   generous: 'generous',
   /**
    * The metadata key for a header. Set if the header is repeated, is a comma-separated list or is not ASCII. The
@@ -29,9 +32,9 @@ export const READINGS = {
   /** The field that lists all interpretations of a header's value. */
   some: 'some',
   /**
-   * The metadata fields that must all match for an allow permission to apply. The first holds the header's comma-joined
-   * values, and the others hold one distinct value each. All are absent if the header has more than MAX_HEADER_VALUES
-   * distinct values.
+   * The metadata fields that must all match for an allow permission to apply. The first field holds the header's
+   * comma-joined values, and each other field holds one distinct value. All of these fields are absent if the header
+   * has more than MAX_HEADER_VALUES distinct values.
    */
   every: Array.from({ length: MAX_HEADER_VALUES + 1 }, (_, index) => `every${index}`),
 } as const
@@ -41,13 +44,14 @@ export const hasHttpConditions = ({ Permissions }: IntentionRule): boolean =>
   Permissions.some(({ HTTP }) => HTTP !== null)
 
 /**
- * Returns the Lua filter for a service's intentions. If no intention needs the filter, it is still present but
- * disabled, so that routes can later enable it on connections that are already open (route-rbac.ts).
+ * Returns the Lua filter for a service's intentions. If no intention needs the filter, the filter is still present but
+ * disabled, so that routes can later enable the filter on connections that are already open (route-rbac.ts).
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'
   if (!rules.some(hasHttpConditions)) {
-    // Optional, so that an Envoy built without Lua still serves these services.
+    // The filter is optional, so that an Envoy built without Lua can still serve services whose intentions do not need
+    // the filter.
     return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true, is_optional: true }
   }
   const conditions = rules.flatMap(({ Permissions }) => Permissions.flatMap(({ HTTP }) => HTTP?.Header ?? []))

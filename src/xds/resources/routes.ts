@@ -101,9 +101,9 @@ function splitGroups(
 }
 
 /**
- * Returns one route per group, because Envoy sets timeouts and hash policies per route and not per weighted cluster.
- * Envoy draws one random number per request and compares every `runtime_fraction` with it, so the fractions are
- * cumulative. The last route takes the remaining requests.
+ * Returns one route per group of splits, because Envoy sets timeouts and hash policies per route and not per weighted
+ * cluster. Envoy draws one random number per request and compares every `runtime_fraction` with that number, so the
+ * fractions are cumulative. The last route takes the remaining requests.
  */
 function splitRoutes(groups: readonly SplitGroup[], match: Match): Route[] {
   let numerator = 0
@@ -185,7 +185,7 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
   return {
     retry_policy: {
       ...RETRY_OTHER_HOST,
-      // Without a condition Envoy retries nothing, whatever NumRetries is.
+      // Without a `retry_on` condition Envoy retries nothing, regardless of NumRetries.
       retry_on: conditions.join(',') || 'connect-failure',
       ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
       ...(codes.length > 0 ? { retriable_status_codes: codes } : {}),

@@ -1,6 +1,6 @@
 /**
  * TLS origination from a terminating gateway to external services, using files on the gateway's host. Envoy reloads the
- * files when they change, and a missing file affects only the service that needs it.
+ * files when they change, and a missing file affects only the service that needs that file.
  */
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'

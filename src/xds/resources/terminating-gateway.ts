@@ -89,7 +89,7 @@ function filtersOf(
 
 /**
  * The route has no default timeouts. The downstream proxy enforces the timeouts of its own route, and the gateway does
- * not know their values.
+ * not know those timeouts.
  */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
   ...singleClusterRoutes(cluster, cluster, cluster, {
@@ -113,9 +113,9 @@ function clusterOf(
     ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
     connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
-    // A TCP cluster gets no outlier detection, because those settings would change with the endpoints. Envoy replaces a
-    // cluster whenever it changes, and tcp-close.ts cannot close the connections of a replaced cluster when a deny
-    // intention is added.
+    // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
+    // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
+    // replaced cluster when a deny intention is added.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
     ...http2Options(service.Protocol),

@@ -1,6 +1,6 @@
 /**
- * mTLS settings for the mesh. Certificates are separate SDS resources, so that rotating one changes no listener or
- * cluster and closes no connection.
+ * mTLS settings for the mesh. Certificates are separate SDS resources, so that rotating a certificate changes no
+ * listener or cluster and closes no connection.
  */
 import { isIP } from 'node:net'
 import type { MeshTlsParams, ProxyLeaf } from '#mesh'
@@ -17,7 +17,7 @@ export const leafSecretName = (service: string) => `leaf:${service}`
 /**
  * Returns a proxy's SDS secrets: the leaf certificate of each service that the proxy represents, and the CA roots.
  * Secrets that are not available yet, for example while the CA initializes, are omitted: Envoy waits for a missing
- * secret, but would reject an empty one.
+ * secret, but would reject an empty secret.
  */
 export function secretsOf(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
@@ -41,14 +41,15 @@ const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonCont
 type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
 
 /**
- * TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. Including one would make Envoy reject the whole list.
+ * TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. Including any of these suites would make Envoy reject
+ * the whole cipher suite list.
  */
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 const VERSIONS = ['TLS_AUTO', 'TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3'] as const
 
 /**
- * Converts the TLS settings of the `mesh` config entry. If Envoy supports none of the cipher suites, they are sent
- * unchanged and Envoy rejects them.
+ * Converts the TLS settings of the `mesh` config entry. If Envoy supports none of the cipher suites, the list is sent
+ * unchanged and Envoy rejects it.
  */
 export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: MeshTlsParams): TlsParameters {
   const [min, max] = [MinVersion, MaxVersion].map((configured) => VERSIONS.find((version) => version === configured))

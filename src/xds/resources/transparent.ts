@@ -16,8 +16,8 @@ const ADDRESS = '127.0.0.1'
 const CONNECT_TIMEOUT_MS = 5_000
 
 /**
- * Returns the listener for redirected connections. If it would have no filter chains, no listener is returned, because
- * Envoy rejects such a listener. Redirected connections are then refused.
+ * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
+ * returned if there are no filter chains. Redirected connections are then refused.
  */
 export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Port, MeshOnly, Upstreams, Destinations } = proxyConfig.Transparent
@@ -40,8 +40,8 @@ export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
 
 /**
  * Copies the upstreams' filter chains for each port that an external destination uses. Envoy matches the destination
- * port first and does not backtrack, so on those ports it never considers a chain that has no port match. Each copy
- * omits the addresses that an external destination claims on that port.
+ * port first and does not backtrack, so on those ports Envoy never considers a filter chain that has no port match.
+ * Each copy omits the addresses that an external destination claims on that port.
  */
 function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readonly FilterChain[]): FilterChain[] {
   const byPort = Map.groupBy(destinations, ({ filter_chain_match: match }) => match?.destination_port ?? 0)

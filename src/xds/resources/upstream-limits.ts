@@ -41,7 +41,7 @@ export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster[
  */
 export const RETRY_BUDGET: Thresholds = { retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 100 } }
 
-/** Returns the field if the value is a non-negative integer, including 0. */
+/** Returns `{ [field]: value }` if `value` is a non-negative integer, including 0; otherwise an empty object. */
 function number<F extends string>(field: F, value: unknown): { readonly [K in F]?: number } {
   const read = typeof value === 'string' || typeof value === 'number' ? Number(value) : Number.NaN
   return Number.isSafeInteger(read) && read >= 0 ? one(field, read) : {}

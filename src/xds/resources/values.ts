@@ -7,12 +7,15 @@ import type { Cluster, Listener } from './kinds.ts'
 /** Config source for resources that come over the same ADS stream. */
 export const ADS: Message<'envoy.config.core.v3.ConfigSource'> = { ads: {}, resource_api_version: 'V3' }
 
-/** Converts an address and port, or a Unix socket path, which takes precedence if set. */
+/**
+ * Builds an Envoy address from an IP address and port, or from a Unix socket path. The socket path takes precedence if
+ * set.
+ */
 export function addressOf(place: {
   readonly Address: string
   readonly Port: number
   readonly SocketPath?: string
-  /** Octal digits. */
+  /** The file mode of the Unix socket, as octal digits. */
   readonly SocketMode?: string
 }): Message<'envoy.config.core.v3.Address'> {
   const { Address, Port, SocketPath = '', SocketMode = '' } = place
@@ -29,7 +32,7 @@ export const seconds = (ms: number): string =>
 
 /**
  * Converts a route timeout. In config entries, 0 keeps Envoy's default and a negative value disables the timeout. In
- * Envoy, 0 disables it. Envoy uses whole milliseconds, so fractions are rounded up.
+ * Envoy, 0 disables the timeout. Envoy uses whole milliseconds, so fractions are rounded up.
  */
 export function routeTimeout(
   field: 'timeout' | 'idle_timeout',
@@ -38,13 +41,13 @@ export function routeTimeout(
   return ms === 0 ? {} : { [field]: seconds(ms < 0 ? 0 : Math.ceil(ms)) }
 }
 
-/** Turns off both timeouts of a route. */
+/** Disables both the request timeout and the idle timeout of a route. */
 export const NO_TIMEOUTS: Message<'envoy.config.route.v3.RouteAction'> = { timeout: '0s', idle_timeout: '0s' }
 
 /** Whether a protocol uses HTTP/2 with prior knowledge. */
 export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' || protocol === 'grpc'
 
-/** Disables panic mode: unhealthy or unready instances never get traffic, even if there are no others. */
+/** Disables panic mode: unhealthy or unready instances never get traffic, even if no instance is healthy. */
 export const HEALTHY_ONLY: Pick<Cluster, 'common_lb_config'> = { common_lb_config: { healthy_panic_threshold: {} } }
 
 /** Balances connections exactly across Envoy's worker threads, if configured. */

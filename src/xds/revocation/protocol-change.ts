@@ -1,8 +1,9 @@
 /**
  * Closes TCP connections that were opened before a service's protocol changed to HTTP. Downstream proxies keep sending
- * requests over these connections, which would bypass L7 intentions for the ten minutes that the old listener drains.
- * The connections are therefore closed in the same way as those of denied services (tcp-close.ts). Until then, their
- * clusters stay unchanged, and new requests use duplicate clusters with different names.
+ * requests over these connections, and the requests would bypass L7 intentions during the ten minutes that the old
+ * listener drains. The connections are therefore closed in the same way as the connections of denied services
+ * (tcp-close.ts). Until the connections are closed, their clusters stay unchanged, and new requests use duplicate
+ * clusters with different names.
  */
 import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
@@ -11,7 +12,7 @@ import { enforcesIntentions, healthCheckResources, l4Clusters, REVOCATION_LISTEN
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
 export interface LegacyConnections {
-  /** The destination services of those connections. */
+  /** The destination services of the connections that predate the protocol change. */
   readonly services: ReadonlySet<string>
   readonly clusters: readonly Cluster[]
   readonly endpoints: readonly LoadAssignment[]
@@ -46,7 +47,7 @@ export function legacyConnections(
 
 /**
  * Merges two sets of resources that were kept for connections that predate a protocol change. If two clusters have the
- * same name, the older cluster wins, because that is the version that Envoy has.
+ * same name, the older cluster wins, because Envoy already has the older cluster.
  */
 export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyConnections): LegacyConnections {
   const clusters = new Set(older.clusters.map(({ name }) => name))
@@ -68,7 +69,8 @@ export function withLegacyClusters(
 ): ProxyResources {
   const kept = new Set(legacy.clusters.map(({ name }) => name))
   const keptEndpoints = new Set(legacy.endpoints.map((each) => each.cluster_name))
-  // With one underscore the name would collide with the cluster of a port named "next".
+  // The suffix has two underscores. With a single underscore, the name would collide with the cluster of a port named
+  // "next".
   const renamed = (name = '') => `${name}__next`
   const clusters = resources.clusters.map((cluster): Cluster => {
     if (!kept.has(cluster.name)) return cluster

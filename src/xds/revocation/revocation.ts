@@ -55,8 +55,8 @@ export class Revocation {
     if (services.size === 0) return
     const legacy = legacyConnections(services, withRevocation(previous, renderPrevious()))
     if (!legacy) return
-    // Merge instead of replacing: connections from an earlier protocol change of another service may still be open, and
-    // cannot be closed once their clusters are gone.
+    // Merge the kept resources instead of replacing them. Connections from an earlier protocol change of another
+    // service may still be open, and cannot be closed once their clusters are gone.
     this.#legacy = this.#legacy ? mergeLegacyConnections(this.#legacy, legacy) : legacy
     this.#schedule.add(legacy.services)
   }
@@ -73,8 +73,9 @@ export class Revocation {
   }
 
   /**
-   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected. All must be
-   * closed because this server does not know which downstream services the previous intentions admitted.
+   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected. All
+   * connections must be closed because this server does not know which downstream services the previous intentions
+   * admitted.
    *
    * @param version - the version that the health check listener's route table has for `config` when no connections are
    *   being closed

@@ -43,7 +43,10 @@ export function withRouteRbac(resources: ProxyResources): ProxyResources {
 
 type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
 
-/** Per-route overrides for a listener's authorization filters, by filter name; undefined if it has none. */
+/**
+ * Returns the per-route overrides for a listener's authorization filters, by filter name; undefined if the listener has
+ * no such filters.
+ */
 function rbacOverridesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
     if (name === REQUEST_READER) {
@@ -59,7 +62,9 @@ function rbacOverridesOf({ http_filters: filters = [] }: Manager): PerFilter | u
   return found.length === 0 ? undefined : Object.fromEntries(found)
 }
 
-/** An existing override on a virtual host or route is more specific, and wins. */
+/**
+ * An existing override on a virtual host or route is more specific than the overrides added here, and takes precedence.
+ */
 const withOverrides = (routes: RouteConfiguration, rules: PerFilter): RouteConfiguration => ({
   ...routes,
   virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({

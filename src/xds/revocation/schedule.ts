@@ -1,7 +1,7 @@
 /**
- * Schedules when Envoy closes a service's TCP connections after its intentions deny a previously allowed downstream
- * service. The connections are closed as soon as Envoy has ACKed the new intentions, so that clients that reconnect are
- * checked against them. Pure: time is an argument.
+ * Schedules when Envoy closes a service's TCP connections after the service's intentions deny a previously allowed
+ * downstream service. The connections are closed as soon as Envoy has ACKed the new intentions, so that clients that
+ * reconnect are checked against the new intentions. Pure: time is an argument.
  *
  * Connections are closed in rounds. In each round, the health check of the affected services fails for a while. Envoy
  * closes connections only on the transition from healthy to unhealthy, so two rounds need a pause between them.
@@ -28,7 +28,7 @@ export class CloseSchedule {
     for (const service of services) this.#waiting.add(service)
   }
 
-  /** The services of the current round. The set is replaced, never mutated. */
+  /** The services whose connections are being closed in the current round. The set is replaced, never mutated. */
   get current(): ReadonlySet<string> {
     return this.#current
   }

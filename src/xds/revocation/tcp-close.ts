@@ -30,11 +30,11 @@ import { addressOf, seconds } from '../resources/values.ts'
 export const REVOCATION_LISTENER = 'open_connections'
 /** The health check interval, which bounds how quickly connections close. */
 const HEALTH_CHECK_INTERVAL_MS = 500
-/** The port of the health check listener, unless the application uses it. */
+/** The port of the health check listener, unless the application already uses this port. */
 const HEALTH_CHECK_PORT = 20_700
 /**
- * The unhealthy threshold for timeouts, set so high that it is never reached. Only a 503 may close connections. A
- * missing response, for example while Envoy starts or stops, must not.
+ * The unhealthy threshold for health check timeouts, set so high that it is never reached. Only a 503 response may
+ * close connections. A missing response, for example while Envoy starts or stops, must not close them.
  */
 const UNREACHABLE_THRESHOLD = 1_000_000
 
@@ -110,7 +110,8 @@ export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources
   const checked = new Set<string>()
   const clusters = resources.clusters.map((cluster) => {
     const service = byCluster.get(cluster.name ?? '')
-    // An escape-hatch cluster may define its own health checks, and Envoy accepts no second set.
+    // An escape-hatch cluster may define its own health checks, and Envoy does not accept a second set of health
+    // checks.
     if (service === undefined || cluster.health_checks) return cluster
     const name = cluster.eds_cluster_config?.service_name || cluster.name || ''
     // An escape-hatch cluster may get its endpoints from another source. The health check would then go to the
@@ -177,8 +178,8 @@ const PLAIN = { plain: true }
 const withCheck = (cluster: Cluster, service: string): Cluster => ({
   ...cluster,
   close_connections_on_host_health_failure: true,
-  // Envoy keeps a removed endpoint for as long as its health check passes. These checks normally always pass, so that
-  // behavior must be turned off.
+  // By default, Envoy keeps a removed endpoint for as long as the endpoint's health check passes. The health checks
+  // added here normally always pass, so removed endpoints would never go away.
   ignore_health_on_host_removal: true,
   health_checks: [
     {

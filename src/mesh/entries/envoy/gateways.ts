@@ -69,7 +69,8 @@ function* hostProblems(name: string, { Port, Services }: IngressListener): Probl
     for (const [at, host] of items(`${service}.Hosts`, Hosts)) {
       yield* field(at, domainProblem(host))
       if (Name === '*') yield `${at} cannot be set for "*": all services would have the same host`
-      // A host is served with and without the listener's port.
+      // A gateway serves each host both with and without the listener's port, so the port is ignored when comparing
+      // hosts.
       const domain = host.toLowerCase().replace(new RegExp(`:${Port}$`), '')
       const owner = owners.get(domain) ?? Name
       if (owner !== Name) yield `${at} ${JSON.stringify(host)} is also a host of service ${JSON.stringify(owner)}`

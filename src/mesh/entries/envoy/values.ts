@@ -28,7 +28,7 @@ const MAX_SNI_BYTES = 255
 /** Budget for checking all regexes of one entry: enough for about ten thousand typical patterns. */
 const MAX_PATTERN_STEPS = 20_000_000
 const MAX_SHOWN_CHARACTERS = 100
-/** Placeholder for length checks; all trust domains have the same length. */
+/** A placeholder trust domain for length checks. All real trust domains have the same length as this placeholder. */
 export const PLACEHOLDER_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
 
 /** State for the validation of one entry. */
@@ -126,8 +126,8 @@ export function* headerModifierProblems(
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 
 /**
- * Checks that Envoy supports at least one of the cipher suites; unsupported suites are ignored. The exception is a list
- * that uses OpenSSL names: it is passed to Envoy unchanged, so all of its suites must be supported.
+ * Checks that Envoy supports at least one of the cipher suites; unsupported suites are ignored. However, a list that
+ * uses OpenSSL names is passed to Envoy unchanged, so Envoy must support every suite in such a list.
  */
 export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
