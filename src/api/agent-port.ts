@@ -77,14 +77,14 @@ export interface AgentVersion {
 export type CheckStatus = 'passing' | 'warning' | 'critical'
 
 /**
- * ACL check for a registration; throws if it is denied. It receives the records as they would be stored, before
- * anything changes.
+ * ACL check for a registration; throws if the registration is denied. The function is called before anything changes,
+ * with the records as they would be stored.
  */
 export type AuthorizeRegistration = (registration: Registration) => void
 
 /** The services and checks that are registered with an agent. */
 export interface AgentServices {
-  /** Returns the local services. They are immutable, so the same reference means the same content. */
+  /** Returns the local services. The service objects are immutable, so the same reference means the same content. */
   services(): readonly NodeService[]
   service(id: string): NodeService | undefined
   /** Returns a local service with config entries merged in. The watch fires when those entries may have changed. */
@@ -99,19 +99,25 @@ export interface AgentServices {
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly authorize: AuthorizeRegistration },
   ): Promise<void>
-  /** Rejects with 404 `Unknown service ID "x". Ensure that the service ID is passed, not the service name.` */
+  /**
+   * Deregisters a service. An unknown ID fails with 404 `Unknown service ID "x". Ensure that the service ID is passed,
+   * not the service name.`
+   */
   deregisterService(id: string): Promise<void>
-  /** Rejects with 404 `ServiceID "x" does not exist`. */
+  /** Registers a check. If the check's service is unknown, fails with 404 `ServiceID "x" does not exist`. */
   registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration): Promise<void>
-  /** Rejects with 404 `Unknown check ID "x". Ensure that the check ID is passed, not the check name.` */
+  /**
+   * Deregisters a check. An unknown ID fails with 404 `Unknown check ID "x". Ensure that the check ID is passed, not
+   * the check name.`
+   */
   deregisterCheck(id: string): Promise<void>
   /**
-   * Rejects with the same 404 as deregisterCheck(), or with 500 `CheckID "x" does not have associated TTL`. The agent
-   * truncates the output.
+   * Updates a TTL check; the agent truncates `output`. Fails with the same 404 as deregisterCheck(), or with 500
+   * `CheckID "x" does not have associated TTL`.
    */
   updateTtl(id: string, status: CheckStatus, output: string): Promise<void>
   nodeMaintenance(enable: boolean, reason: string): Promise<void>
-  /** Rejects with 404 as deregisterService(). */
+  /** Enables or disables a service's maintenance mode. An unknown ID fails with the same 404 as deregisterService(). */
   serviceMaintenance(id: string, enable: boolean, reason: string): Promise<void>
 }
 
@@ -127,7 +133,7 @@ export interface AgentPort {
   /** Returns host information: Memory, CPU, Host, Disk, CollectionTime, Errors. */
   host(): Readonly<Record<string, unknown>>
   readonly metrics: Metrics
-  /** `telemetry.prometheus_retention_time`. The Prometheus format is served only if it is above 0. */
+  /** `telemetry.prometheus_retention_time`. The Prometheus format is served only if this setting is above 0. */
   readonly prometheusRetentionMs: number
 
   /** Lists the members of the LAN pool, or of the WAN pool (none on a client agent), in discovery order. */
@@ -139,7 +145,7 @@ export interface AgentPort {
   join(address: string, options: { readonly wan: boolean }): Promise<void>
   /** Leaves both pools. The process exits shortly after this resolves. */
   leave(): Promise<void>
-  /** Rejects with "agent: No node found with name 'x'". */
+  /** Forces a node to leave the gossip pool. An unknown node fails with "agent: No node found with name 'x'". */
   forceLeave(node: string, options: { readonly prune: boolean; readonly wan: boolean }): Promise<void>
   reload(): Promise<void>
 

@@ -44,8 +44,8 @@ const SECURITY_HEADERS: HeaderList = [
   'Accept-Encoding',
 ]
 /**
- * Asset names contain a content hash, so assets are cached forever. The page refers to them and is revalidated every
- * time.
+ * Asset names contain a content hash, so browsers may cache assets forever. The HTML page that refers to the assets is
+ * revalidated on every load.
  */
 const CACHE_FOREVER: HeaderList = ['Cache-Control', 'public, max-age=31536000, immutable']
 const NO_CACHE: HeaderList = ['Cache-Control', 'no-cache']

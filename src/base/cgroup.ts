@@ -38,7 +38,10 @@ export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
 const lowest = (limits: readonly number[]): number =>
   Math.min(...limits.filter((limit) => limit > 0 && limit < UNLIMITED_THRESHOLD))
 
-/** The directories of this process's group and of its visible ancestors, in the hierarchy that has `controller`. */
+/**
+ * Returns the directories of this process's cgroup and of its visible ancestors, in the cgroup hierarchy that has
+ * `controller`.
+ */
 function groupsOf(controller: string, read: ReadFile): string[] {
   const memberships = read('/proc/self/cgroup')
     .split('\n')

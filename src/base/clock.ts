@@ -18,8 +18,8 @@ export interface Clock {
   /** Monotonic time in milliseconds, for deadlines and ages. Its zero is arbitrary. */
   nowMs(): number
   /**
-   * Runs `task` once after `delayMs`, or on the next tick if that is not positive. The timer does not keep the process
-   * alive.
+   * Runs `task` once after `delayMs`, or on the next tick if `delayMs` is not positive. The timer does not keep the
+   * process alive.
    */
   after(delayMs: number, task: () => void): Timer
   /** Runs `task` every `periodMs`. The timer does not keep the process alive. */
@@ -51,7 +51,7 @@ function runTask(task: () => unknown): void {
   }
 }
 
-/** The longest timer that Node.js supports, 24 days. It fires longer timers immediately. */
+/** The longest timer that Node.js supports, 24 days. Node.js fires longer timers immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** The process clock. */

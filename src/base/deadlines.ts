@@ -14,7 +14,7 @@ interface ScheduledTask {
   task: (() => void) | undefined
 }
 
-/** The heap is compacted when cancelled entries exceed this fraction of it. */
+/** The heap is compacted when more than this fraction of its entries are cancelled. */
 const MAX_CANCELLED_SHARE = 0.5
 const MIN_ENTRIES_TO_COMPACT = 256
 

@@ -21,7 +21,10 @@ const UNIT_NS: Readonly<Record<string, bigint>> = {
 
 /** The longest duration that Go and the wire format can represent: 292 years. */
 const MAX_NS = 2n ** 63n - 1n
-/** No valid duration needs more text, and longer input would only waste parsing time. */
+/**
+ * Maximum length of a duration string. No valid duration needs more characters, and longer input would only waste
+ * parsing time.
+ */
 const MAX_TEXT = 128
 
 /**
@@ -50,8 +53,8 @@ export function parseNanoseconds(text: string): Nanoseconds | undefined {
 }
 
 /**
- * Like `parseNanoseconds()`, but returns a number. That is precise enough for settings and timeouts: above 104 days it
- * is off by up to 512 ns.
+ * Like `parseNanoseconds()`, but always returns a number. A number is precise enough for settings and timeouts: a
+ * duration above 104 days is off by at most 512 ns.
  */
 export function parseDuration(text: string): number | undefined {
   const ns = parseNanoseconds(text)

@@ -9,7 +9,7 @@ import type { Clock, Timer } from './clock.ts'
 import { eventLoopUtilization } from './process-use.ts'
 
 export const IDLE_CHECK_MS = 30_000
-/** A process is idle up to this event-loop utilization. */
+/** A process counts as idle if its event-loop utilization is at most this value. */
 const IDLE_UTILIZATION = 0.03
 /** Minimum heap growth that justifies a collection. */
 export const MIN_HEAP_GROWTH_BYTES = 2_097_152
@@ -42,8 +42,9 @@ export function ownHeap(): Heap | undefined {
 }
 
 /**
- * Returns a byte counter for short-lived buffers, which triggers a minor collection after every `limitBytes`. Left
- * alone, V8 lets tens of megabytes of them pile up in each thread. Does nothing without `--expose-gc`.
+ * Returns a byte counter for short-lived buffers. The counter triggers a minor garbage collection after every
+ * `limitBytes`; otherwise V8 lets tens of megabytes of such buffers pile up in each thread. Does nothing without
+ * `--expose-gc`.
  */
 export function minorGcTrigger(limitBytes: number): (bytes: number) => void {
   let counted = 0

@@ -57,9 +57,9 @@ export interface ProgramOptions {
 /** How a child process exited. */
 export type ProgramExit =
   | { readonly kind: 'exit'; readonly code: number }
-  /** It was killed by a signal, from this process or another. */
+  /** The child process was killed by a signal, sent by this process or by another process. */
   | { readonly kind: 'signal'; readonly signal: string }
-  /** It could not be started. */
+  /** The child process could not be started. */
   | { readonly kind: 'failure'; readonly reason: string }
 
 /**
@@ -93,7 +93,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
     const isOver = child.pid === undefined ? undefined : killGroupOnExit(child.pid)
     const killNow = () => {
       kill('SIGKILL')
-      // A process that left the group may hold the pipes open forever.
+      // A descendant that left the process group may hold the output pipes open forever.
       timer = setTimeout(() => {
         for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
       }, OUTPUT_DRAIN_MS)

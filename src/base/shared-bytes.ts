@@ -18,7 +18,7 @@ export class SharedMemoryBudget<T> {
   }
 
   /**
-   * Sets the number of bytes that a holder uses; 0 removes it.
+   * Sets the number of bytes that a holder uses; 0 bytes removes the holder.
    *
    * @returns the evicted holder, which is no longer counted and must free its memory; undefined while there is room
    */

@@ -35,8 +35,8 @@ export const MAX_DNS_KEY_BYTES = 320
 /** The number of differently shuffled encodings (variants) cached per query. */
 const VARIANTS = 8
 /**
- * One variant is regenerated after this many hits. It is coprime with VARIANTS, so that every variant is eventually
- * regenerated.
+ * One variant is regenerated after this many hits. The number is coprime with VARIANTS, so that every variant is
+ * eventually regenerated.
  */
 const HITS_PER_REGENERATION = 65
 
@@ -162,7 +162,8 @@ function next(entry: CachedAnswer): Buffer {
   const use = entry.uses++
   const slot = entry.balanced ? use % VARIANTS : 0
   const known = entry.variants[slot]
-  // Regenerate even a single variant, because the answer may contain the zone's SOA serial, which advances.
+  // Regenerate the answer even if it has only one variant, because it may contain the zone's SOA serial, which advances
+  // with time.
   const renew = known === undefined || use % HITS_PER_REGENERATION === HITS_PER_REGENERATION - 1
   if (!renew) return known
   const made = unpooled(entry.encode())
@@ -172,8 +173,8 @@ function next(entry: CachedAnswer): Buffer {
 }
 
 /**
- * Returns the bytes in memory of their own. A slice of Node's buffer pool would keep the whole pool alive, and the
- * cache's byte limit does not count that memory.
+ * Returns the bytes in a buffer that is not part of Node's buffer pool. A slice of the pool would keep the whole pool
+ * alive, and the cache's byte limit does not count that memory.
  */
 function unpooled(bytes: Buffer): Buffer {
   return bytes.length === bytes.buffer.byteLength ? bytes : Buffer.from(new Uint8Array(bytes).buffer)

@@ -11,10 +11,16 @@ import type { Clock } from '#base'
 /** Maximum entries in the shared cache. */
 export const MAX_SHARED_ENTRIES = 16_384
 
-/** Maximum staleness at which a worker serves from its cache. Beyond it, requests go to the main thread. */
+/**
+ * Maximum staleness at which a worker serves from its cache. If the data are staler than this, requests go to the main
+ * thread.
+ */
 export const MAX_WORKER_STALENESS_MS = 2_000
 
-/** Refers to a shared cache entry. It is valid while the slot has this generation. */
+/**
+ * Refers to a shared cache entry. The handle is valid while the slot's generation counter equals the handle's
+ * generation.
+ */
 export interface CacheHandle {
   readonly slot: number
   readonly generation: number

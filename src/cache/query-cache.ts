@@ -29,7 +29,7 @@ export const QUERY_CACHE_LIMITS: QueryCacheLimits = {
   parkedWaiters: 50_000,
 }
 
-/** Approximate size of an item in a reply's list. Some queries build a new object for each. */
+/** Approximate size of an item in a reply's list. Some queries build a new object for each item. */
 const ITEM_BYTES = 256
 /**
  * A reply is counted as at most this fraction of the cache's memory limit, so that a very long list can still be
@@ -76,7 +76,7 @@ export interface CachedResult<R> {
   /** Renders the reply with `make`, memoized for the most recently used formats. */
   bytes(format: string, make: (reply: R) => Rendered): Rendered
   /**
-   * Blocks until the result's index exceeds `minIndex`. The current index must not exceed it already.
+   * Blocks until the result's index exceeds `minIndex`. Call it only if the current index is at most `minIndex`.
    *
    * @param remoteAddress - the client's address, used to share blocking query slots fairly
    * @returns a function that cancels the wait without calling `end`
@@ -317,7 +317,8 @@ export class QueryCache {
     const unwatch = result.watch.onFire(() => {
       if (this.#entries.get(key)?.result === result) this.#drop(key)
     })
-    // Estimate the reply's size, because a reply that is only filtered further or read by DNS is never rendered.
+    // Estimate the reply's size instead of relying on its rendered bytes. Some replies are never rendered: those that
+    // only feed a filtered query, and those read by DNS.
     const replyBytes = Math.min(itemsOf(result.reply) * ITEM_BYTES, this.#limits.maxBytes * MAX_REPLY_SHARE)
     const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#entries.set(key, { result, unwatch, bytes })

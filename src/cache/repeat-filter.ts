@@ -9,8 +9,8 @@
 import { crc32 } from 'node:zlib'
 
 /**
- * A request is admitted once it has been seen this many times. Two would be too few, because a single retry would reach
- * it.
+ * A request is admitted to the cache once it has been seen this many times. A threshold of two would be too low,
+ * because a single retry would reach it.
  */
 export const ADMISSION_THRESHOLD = 3
 const INDEX_BITS = 18

@@ -37,7 +37,10 @@ interface Entry<R> {
   readonly heldBytes: number
 }
 
-/** Estimates an entry's memory. The request text counts twice, because the plan holds slices of a second copy of it. */
+/**
+ * Estimates an entry's memory. The request text counts twice, because the plan holds substrings that keep a second copy
+ * of the text alive.
+ */
 const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 
 /** A blocking query is never cached. */
@@ -58,8 +61,8 @@ export class RequestCache<R extends SizedRequest> {
   }
 
   /**
-   * Caches a request and evicts the oldest ones beyond the limits. Call it whenever the plan has produced a new
-   * response.
+   * Caches a request and evicts the oldest requests that exceed the limits. Call `store()` again whenever the request's
+   * plan has produced a new response.
    */
   store(bytes: string, request: R): void {
     if (!isCacheable(bytes)) return

@@ -13,9 +13,9 @@ const NO_BODY = Buffer.alloc(0)
 const EVICTION_BYTES = 64 * 1024
 
 export interface Publishable {
-  /** Identity key. Publishing the same response again reuses its slot. */
+  /** An object that identifies the response. Publishing the same object again reuses its cache slot. */
   readonly answer: object
-  /** Stored in shared memory for the lifetime of the entry. */
+  /** The response body, which is stored in shared memory for the lifetime of the entry. */
   readonly body?: Buffer
   /** Calls back when the response is invalidated. @returns a function that cancels the subscription */
   readonly onInvalidated: (callback: () => void) => () => void
@@ -42,7 +42,7 @@ export class SharedCache {
   readonly #free: number[] = []
   /** The first slot that has never been used. */
   #next = 0
-  /** In insertion order. */
+  /** The published entries, in insertion order. */
   readonly #entries = new Map<object, SharedEntry>()
   /** Invalidated entries whose body a worker is still sending. They keep their slot and their memory. */
   readonly #pinned: SharedEntry[] = []
@@ -59,7 +59,10 @@ export class SharedCache {
     return this.#entries.size
   }
 
-  /** The number of responses that workers have served, as of the last count. */
+  /**
+   * The number of responses that workers have served. The total lags behind the workers' counters until `countUses()`
+   * collects them.
+   */
   get uses(): number {
     return this.#uses
   }
@@ -126,7 +129,10 @@ export class SharedCache {
     this.#release(entry)
   }
 
-  /** Call only after the generation has changed: see `Pins`. */
+  /**
+   * Frees an entry's slot and body, unless a worker has pinned the body. Call only after the slot's generation has been
+   * incremented: see `Pins`.
+   */
   #release(entry: SharedEntry): void {
     if (this.#isPinned(entry.cacheHandle)) {
       this.#pinned.push(entry)

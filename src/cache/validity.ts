@@ -59,7 +59,7 @@ export class WatchedValidity implements Validity {
 
   /** Invalidates the result because it was evicted. */
   end(): void {
-    // A watch that has fired notifies its listeners itself.
+    // If the watch has already fired, skip the listeners, because the watch notifies them.
     for (const listener of this.invalidated ? [] : (this.#listeners ?? [])) {
       listener.cancel()
       listener.cancel = FIRED.onFire(listener.callback)

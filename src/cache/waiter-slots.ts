@@ -72,9 +72,9 @@ export class WaiterSlots {
 }
 
 /**
- * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. Neither
- * identifies a client alone. A whole fleet may share a token, and the clients behind a gateway or on one host share an
- * address.
+ * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. Neither the
+ * address nor the token identifies a client by itself. A whole fleet may share a token, and the clients behind a
+ * gateway or on one host share an address.
  */
 export function clientKeyOf(remoteAddress = '', accessor = ''): string {
   return `${networkOf(remoteAddress)} ${accessor}`

@@ -54,7 +54,7 @@ export async function* blockingResponses(
     const startedMs = clock.nowMs()
     const response = await ask(path, known === '' ? { ...query } : { ...query, [by]: known, wait })
     const version = versionOf(response, by)
-    // Without a version, the next request would not block.
+    // Without an index or hash from the response, the next request would not block.
     if (version === '') throw clientError('API_NO_INDEX', { path })
     if (version !== known) yield { response, version }
     else await sleep(clock, startedMs + MIN_POLL_INTERVAL_MS - clock.nowMs(), signal)
@@ -80,6 +80,6 @@ export async function* watchValues<T>(
 function versionOf({ headers }: ClientResponse, by: 'index' | 'hash'): string {
   const version = headers[by === 'hash' ? 'x-consul-contenthash' : 'x-consul-index']
   if (typeof version !== 'string') return ''
-  // Nothing has ever been written. A request with index 0 would not block, so use 1.
+  // Index 0 means that nothing has ever been written. A request with index 0 would not block, so use 1.
   return version === '0' ? '1' : version
 }

@@ -51,7 +51,10 @@ export interface HttpClientOptions {
    */
   readonly namespace?: string
   readonly partition?: string
-  /** The default abort signal. It cancels requests without their own signal and prevents new ones. */
+  /**
+   * The default abort signal. Aborting it cancels the requests that have no signal of their own, and prevents new
+   * requests.
+   */
   readonly signal?: AbortSignal
   /** Called with a note when a response may be incomplete because the target datacenter does not know the token. */
   readonly onNote?: (note: string) => void
@@ -371,7 +374,7 @@ export class HttpClient {
 
 /** Sends the body, with backpressure for a stream, and ends the request. */
 function send(request: http.ClientRequest, body: unknown): void {
-  // Errors of both streams surface on the request.
+  // An error in either the body stream or the request stream is emitted on the request.
   if (body instanceof Readable) pipeline(body, request, () => {})
   else request.end(encodeBody(body))
 }

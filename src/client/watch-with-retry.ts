@@ -12,7 +12,7 @@ export interface WatchWithRetryOptions<T> {
   readonly random: Random
   readonly signal: AbortSignal
   readonly retry: BackoffLimits
-  /** Called for each value. Calls are sequential: the next waits until this one has finished. */
+  /** Called for each value. Calls are sequential: each call starts only after the previous call has finished. */
   onValue(value: T): unknown
   /** @param pauseMs - the delay until the next attempt */
   onFailure(error: unknown, pauseMs: number): void

@@ -5,8 +5,8 @@ import type { DefaultPolicy } from '#acl'
 import { ACLReplicationStatus } from '#codec'
 
 /**
- * How to treat a token that only the primary datacenter can resolve while the primary is unreachable
- * (`acl.down_policy`).
+ * The `acl.down_policy` setting: how to treat a token while the primary datacenter is unreachable, if only the primary
+ * can resolve that token.
  */
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache'
 
@@ -21,7 +21,9 @@ export interface AclPort {
   readonly tokenTtlMs: number
   /** Whether listing keys requires `list` permission instead of `read`. */
   readonly keyListPolicy: boolean
-  /** Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require it. */
+  /**
+   * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
+   */
   readonly replicatesTokens: boolean
   /** Returns an empty string if no replication token is set. */
   replicationToken(): string
@@ -59,7 +61,10 @@ export function allowsWithoutIntention(acl: {
   return (acl.intentionPolicy ?? (acl.enabled ? acl.defaultPolicy : 'allow')) === 'allow'
 }
 
-/** Returns whether a secondary replicates all global tokens, in which case a token missing locally does not exist. */
+/**
+ * Returns whether a secondary replicates all global tokens. If so, a token that is not stored locally is known not to
+ * exist.
+ */
 export function hasTokenReplication(acl: AclPort): boolean {
   return acl.replicatesTokens && acl.replicationToken() !== ''
 }

@@ -8,8 +8,8 @@
 import type { State, Watch } from '#state'
 
 /**
- * Maximum number of a token's roles, and of its policies, that become preconditions. A change to a role or policy
- * beyond this limit takes effect only once this server receives the change.
+ * Maximum number of a token's roles that become write preconditions; the same limit applies to the token's policies. A
+ * change to a role or policy beyond this limit takes effect only once this server receives the change.
  */
 const MAX_LINKS = 32
 

@@ -54,7 +54,7 @@ export function isLookupBySecret(args: object): args is { readonly TokenID: stri
   return isBySecret && 'TokenID' in args && typeof args.TokenID === 'string'
 }
 
-/** Sets `Token` in arguments that have an empty `Token` field. */
+/** Fills in the `Token` field of the RPC arguments, if they have that field and it is empty. */
 export function withToken<A extends object>(args: A, token: string | undefined): A {
   return token && 'Token' in args && args.Token === '' ? { ...args, Token: token } : args
 }
@@ -63,7 +63,7 @@ export function datacenterOf(args: object): string {
   return 'Datacenter' in args && typeof args.Datacenter === 'string' ? args.Datacenter : ''
 }
 
-/** `Catalog.ListNodes` → `Catalog`. */
+/** Returns the RPC service of a method name: `Catalog.ListNodes` → `Catalog`. */
 export function serviceOf(method: string): string {
   return method.slice(0, Math.max(0, method.lastIndexOf('.')))
 }

@@ -23,10 +23,11 @@ export class Deadlines {
   #known = new Map<string, Deadline>()
 
   /**
-   * Updates the tracked items to exactly this set.
+   * Replaces the tracked items with `items`, and checks them for expiry.
    *
    * @param nowMs - monotonic time
-   * @returns the expired items, which are reported again until they change or disappear
+   * @returns the expired items; each call returns an expired item again until the item changes or is no longer in
+   *   `items`
    */
   due(items: Iterable<ExpiringItem>, nowMs: number): ExpiringItem[] {
     const next = new Map<string, Deadline>()
@@ -42,7 +43,7 @@ export class Deadlines {
     return over
   }
 
-  /** Postpones an expired item until `atMs`, unless it changes first. */
+  /** Postpones an item's expiry until `atMs`, unless the item's version changes first. */
   postpone({ key, version }: ExpiringItem, atMs: number): void {
     this.#known.set(key, { version, atMs })
   }

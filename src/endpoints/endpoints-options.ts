@@ -38,15 +38,15 @@ export interface CallOptions {
   /** Cancels the call when the client disconnects. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Marks an internal call, made by the server itself and not for a client. It bypasses ACLs in this datacenter, but
-   * other datacenters still check `Token`.
+   * Marks an internal call, made by the server itself and not for a client. An internal call bypasses ACLs in this
+   * datacenter, but other datacenters still check `Token`.
    */
   readonly internal?: boolean
   /** The client's token, used if the arguments contain none. */
   readonly token?: string
   /**
-   * Called for each record in another datacenter's response that cannot be decoded. If unset, such a response is an
-   * error.
+   * Called for each undecodable record in another datacenter's response. If this callback is unset, an undecodable
+   * record fails the call.
    */
   readonly onUnreadable?: OnUnreadable
   /** The client's address, used to share blocking query slots fairly. Empty for the server's internal calls. */

@@ -217,8 +217,8 @@ export class Endpoints {
   }
 
   /**
-   * Like `permissionsOf()`, but catches up with the store first. Use it for actions outside a store transaction, which
-   * ACL preconditions cannot protect.
+   * Like `permissionsOf()`, but catches up with the store first. Use it for actions outside a store transaction,
+   * because ACL preconditions protect only transactions.
    * @throws HanseError ACL_NOT_FOUND
    */
   latestPermissionsOf(token: string, remoteAddress?: string): Promise<AclPermissions> {
@@ -406,7 +406,7 @@ export class Endpoints {
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
     const seen = this.#withForwardedToken(args)
-    // Only the other datacenter resolves the token, so the client is identified here by its address instead.
+    // This server does not resolve the token of a forwarded call, so identify the client by its address alone.
     const name = clientKeyOf(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
@@ -423,7 +423,7 @@ export class Endpoints {
       if (isWrittenForHere) await this.#options.ports.untilCopied?.(operation.name)
       return reply
     }
-    // A forwarded blocking query also uses a local slot.
+    // A forwarded blocking query also counts against this server's limit on blocking queries.
     return this.waiterSlots.withSlot(name, signal, send)
   }
 

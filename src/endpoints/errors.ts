@@ -5,9 +5,9 @@
  */
 import { errorTable } from '#base'
 
-/** Maximum names listed in a message. The rest are only counted. */
+/** Maximum number of names listed in an error message. For the remaining names, the message gives only a count. */
 const MAX_NAMES_SHOWN = 8
-/** A higher limit, for lists of objects that the operator's next step would delete. */
+/** Maximum number of names listed in an error message about objects that the operator's next step would delete. */
 const MAX_NAMES_SHOWN_BEFORE_DELETE = 100
 
 function someOf(names: readonly string[], shown = MAX_NAMES_SHOWN): string {

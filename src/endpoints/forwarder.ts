@@ -28,7 +28,7 @@ import { forwardedWait, type QueryTimeouts } from './timeouts.ts'
 /** Prefix added to a remote error, once per hop. */
 const HOP_PREFIX = 'rpc error making call: '
 
-/** The call that resolves a token in the primary when it is missing locally. */
+/** The RPC call that resolves a token in the primary when the token is not stored locally. */
 const TOKEN_READ_CALL: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
@@ -133,7 +133,7 @@ export class Forwarder {
   /**
    * Forwards an operation on behalf of a client.
    *
-   * @param args - must contain a token that may leave this datacenter
+   * @param args - the arguments, which must not contain a token that is local to this datacenter
    * @returns the encoded reply
    */
   forward<A extends object>(

@@ -18,7 +18,7 @@ import type { Freshness } from './ports.ts'
 
 /** Maximum staleness of a read in the default consistency mode. */
 export const DEFAULT_STALENESS_MS = 2_000
-/** Default reads stop waiting for a store that has not responded for this long. */
+/** Reads in the default consistency mode stop waiting for the store once it has been unresponsive for this long. */
 export const STORE_UNRESPONSIVE_MS = 5_000
 const NS_PER_MS = 1e6
 
@@ -68,7 +68,7 @@ export async function catchUp(
 /** The freshness metadata of a response: known leader and last contact. */
 export interface LeaderContact {
   readonly knownLeader: boolean
-  /** Whole milliseconds. */
+  /** The time since local state was last known to be current, in whole milliseconds. */
   readonly lastContactMs: number
 }
 

@@ -78,7 +78,8 @@ export class LocalReads {
   }
 
   /**
-   * Returns the cached result of a read that local state can serve, valid for as long as the token may see it.
+   * Returns the cached result of a read that local state can serve. The result stays valid only as long as the token is
+   * allowed to see it.
    *
    * @returns undefined if the primary must resolve the token
    * @throws HanseError from the operation
@@ -141,7 +142,8 @@ export class LocalReads {
     const { tokens } = this.#dependencies
     const token = authorizingToken(operation, args)
     const stands = () => tokens.isCurrent(token, permissions)
-    // The token may have lost access while blocked, because its permissions or the object's owner changed.
+    // The token may have lost access while the query was blocked, because the token's permissions or the object's owner
+    // changed.
     const reauthorize = (next: CachedResult<R>, remoteAddress: string): CachedResult<R> | Promise<CachedResult<R>> => {
       if (!stands()) return this.result(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
       if (operation.authorize === undefined) return next

@@ -69,7 +69,9 @@ export interface OperationBase<A extends RoutedArgs, R> {
   sourceOf?(reply: R): PrimaryRoots | null
   /** ACL check, run before anything is read or written. @throws HanseError PERMISSION_DENIED */
   authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
-  /** Returns the token that authorizes the request, if it is not `Token`. */
+  /**
+   * Returns the ACL token that authorizes the request, for operations that do not use the `Token` argument for this.
+   */
   bearer?(args: A): string
   /**
    * Makes the operation server-only over RPC, regardless of the token. Returns the datacenter whose servers may call
@@ -94,8 +96,8 @@ export interface ReadContext {
   /** Returns the Unix time in milliseconds. Use it only for expiry checks. */
   wallMs(): number
   /**
-   * Returns the round-trip time in seconds from the source to a node in this datacenter. Undefined if unknown, in which
-   * case results stay unsorted.
+   * Returns a function that gives the round-trip time in seconds from `source` to a node in this datacenter. Returns
+   * undefined if the distances are unknown, in which case results stay unsorted.
    */
   distancesFrom(source: QuerySource): ((node: string) => number) | undefined
 }
@@ -167,7 +169,10 @@ export interface CallContext extends ReadContext {
   permissionsOf(token: string): AclPermissions | Promise<AclPermissions>
   /** Runs `ACL.TokenRead` on the client's behalf, in whichever datacenter stores the token. */
   readToken(args: ACLTokenGetRequest): Promise<ACLTokenResponse>
-  /** Returns a signal that aborts when the client disconnects. It is created lazily because that has a cost. */
+  /**
+   * Returns a signal that aborts when the client disconnects. The signal is created lazily because creating an
+   * AbortSignal is expensive.
+   */
   signal(): AbortSignal | undefined
   /**
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
@@ -192,8 +197,8 @@ export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A,
    */
   readonly hasExternalEffects?: boolean
   /**
-   * Returns whether `inPrimary` depends on a record that is missing locally. Another server may have just created the
-   * record, so this server catches up with the store before forwarding to the primary.
+   * Returns whether the result of `inPrimary()` is based on a record that is missing locally. Another server may have
+   * just created the record, so this server catches up with the store before forwarding to the primary.
    */
   missesRecord?(args: A, facts: AuthorizationContext): boolean
   run(context: CallContext, args: A): Promise<R>

@@ -19,7 +19,7 @@ export class AclPermissions {
   /** The token's accessor ID; empty for the server's internal calls and when ACLs are disabled. */
   readonly accessor: string
   readonly allows: Authorizer
-  /** Identifies the set of rules. Tokens with the same key can share cached results. */
+  /** Identifies the token's set of ACL rules. Tokens with the same key can share cached results. */
   readonly key: string
   /** Whether the client may be told that results were filtered by ACLs. */
   readonly authenticated: boolean
@@ -61,7 +61,7 @@ export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)
 /** A reply after ACL filtering. */
 export interface FilteredReply<R> {
   readonly reply: R
-  /** Whether anything was removed. */
+  /** Whether ACL filtering removed anything from the reply. */
   readonly filtered: boolean
 }
 

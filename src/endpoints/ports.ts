@@ -85,7 +85,7 @@ export interface EventPort {
 /** This datacenter's CA. */
 export interface CAPort {
   sign(csr: string): Promise<IssuedCert>
-  /** @returns PEM */
+  /** Signs the CSR of an intermediate CA. @returns the certificate in PEM */
   signIntermediate(csr: string): Promise<string>
   configure(configuration: CAConfiguration): Promise<void>
 }
@@ -112,7 +112,7 @@ export interface DatacenterServer {
   /** Whether the server counts towards the store's quorum. */
   readonly voter: boolean
   readonly meta: Readonly<Record<string, string>>
-  /** When this server last saw the status change, as Unix time in milliseconds. */
+  /** When the local server last saw `status` change, as Unix time in milliseconds. */
   readonly sinceWallMs: number
 }
 
@@ -169,7 +169,7 @@ export interface ConnectedProxy {
 export interface SourceDatacenterSupport {
   /** The servers that do not support intentions with a source datacenter. */
   readonly unaware: readonly FederatedServer[]
-  /** The requested datacenters from which no server has been seen yet. */
+  /** The requested datacenters in which no server has been discovered yet. */
   readonly unheard: readonly string[]
 }
 
@@ -199,7 +199,7 @@ export interface Ports {
   readonly untilCopied?: (method: string) => Promise<void>
   /** Directory for snapshots while they are assembled or verified. It must have room for all records. */
   readonly spoolDirectory?: string
-  /** Unset if Connect is disabled. */
+  /** This datacenter's CA. Unset if Connect is disabled. */
   readonly ca?: CAPort
   /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptPort | undefined

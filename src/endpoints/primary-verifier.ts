@@ -21,8 +21,8 @@ interface LookupOptions {
   /** Whether the token was valid before. If so, an "ACL not found" error is accepted only from the trusted primary. */
   readonly wasGood: boolean
   /**
-   * Whether the calls use the slots reserved for the server's internal calls. Set it only for calls that a client
-   * cannot trigger in bulk.
+   * Whether the RPC calls use the capacity reserved for the server's internal calls. Set `own` only for calls that a
+   * client cannot trigger in bulk.
    */
   readonly own: boolean
 }
@@ -62,7 +62,7 @@ export class PrimaryVerifier {
     }
   }
 
-  /** @param isTrusted - checks whether the primary is the trusted one */
+  /** @param isTrusted - checks whether the responding primary is the primary that this datacenter replicates from */
   async #lookup<T extends ResponseWithSourceIdentity>(
     lookup: () => Promise<T>,
     isTrusted: () => Promise<boolean>,
@@ -74,7 +74,9 @@ export class PrimaryVerifier {
     return (await isTrusted()) ? between : undefined
   }
 
-  /** Whether a different primary has been detected and is waiting for an operator's decision to replicate from it. */
+  /**
+   * Whether a different primary has been detected, and an operator has not yet decided to replicate from that primary.
+   */
   get isUndecided(): boolean {
     const { state, primaryDatacenter } = this.#options
     return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''

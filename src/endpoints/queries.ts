@@ -59,7 +59,8 @@ export class QueryBuilder {
   ): CacheableQuery<R> {
     const { query, filter, reach: reachOf, among } = operation
     return {
-      // Tokens with equal permissions share a result. Without ACL filtering, all tokens do.
+      // Tokens with equal permissions share a result. If the operation has no ACL filter, all tokens share the same
+      // result.
       key: unfilteredQueryKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
       operation: operation.name,
       volatile: false,

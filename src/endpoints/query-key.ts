@@ -90,7 +90,8 @@ const fieldsOf = new WeakMap<object, KeyFields>()
 function keyFields(operation: Omit<KeyedOperation, 'name'>): KeyFields {
   const known = fieldsOf.get(operation)
   if (known !== undefined) return known
-  // If another field routes the request, `Datacenter` selects the data and so belongs in the cache key.
+  // If the operation routes requests by a field other than `Datacenter`, then `Datacenter` selects the data and so
+  // belongs in the cache key.
   const routedOtherwise = operation.route !== undefined
   const all = Object.keys(operation.args.fields).filter(
     (field) => !NOT_IN_KEY.has(field) || (field === 'Datacenter' && routedOtherwise),

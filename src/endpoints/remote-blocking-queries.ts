@@ -25,7 +25,7 @@ export interface RemoteQuery {
    * already in flight.
    */
   readonly consistent: boolean
-  /** The client whose slot the query uses. */
+  /** The client whose share of the blocking query slots this query counts against. */
   readonly client: string
 }
 

@@ -42,8 +42,8 @@ export function forwardingTarget<A extends RoutedArgs>(
 }
 
 /**
- * Rejects a primary-only call from a datacenter that wrongly takes this datacenter for the primary. Forwarding the call
- * could create a loop.
+ * Rejects a primary-only call from a datacenter that wrongly considers this datacenter to be the primary. Forwarding
+ * the call could create a loop.
  *
  * @throws HanseError NOT_PRIMARY
  */

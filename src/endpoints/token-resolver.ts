@@ -59,7 +59,7 @@ interface Lifetime {
   readonly watch: Watch
   /** When to resolve the token in the primary again; infinite for locally stored tokens. */
   readonly refreshAtMs: number
-  /** Whether the token was stored locally. If it then disappears, it was deleted. */
+  /** Whether the token was stored locally. If such a token is later missing from the tables, it has been deleted. */
   readonly isHere: boolean
 }
 
@@ -83,7 +83,8 @@ export interface TokenResolverOptions {
   readonly clock: Clock
   readonly log: Logger
   /**
-   * Looks up a token by secret in the primary, with its policies and roles. `wasGood` means that it was valid before.
+   * Looks up a token by secret in the primary, with its policies and roles. `wasGood` means that the token was valid
+   * before.
    */
   readonly fetchFromPrimary: (secret: string, wasGood: boolean) => Promise<ACLTokenResponse>
   readonly primaryVerifier: PrimaryVerifier
@@ -208,7 +209,8 @@ export class TokenResolver {
     const { value, watch } = this.#find(secret)
     if (value === undefined) {
       if (secret === ANONYMOUS_SECRET) return this.#anonymousFallback(watch)
-      // Evict a deleted token, or it would count as previously valid while the primary is unreachable.
+      // Evict a deleted token from the cache. Otherwise the token would count as previously valid while the primary is
+      // unreachable.
       if (this.#resolved.get(secret)?.isHere) this.#resolved.delete(secret)
       if (this.#secondary) return undefined
       throw aclError('ACL_NOT_FOUND', { subject: '' })
@@ -281,14 +283,15 @@ export class TokenResolver {
     const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
     const known = extendsCache ? this.#resolved.get(secret) : undefined
     const before = known !== undefined && clock.wallMs() < known.expiresWallMs ? known : undefined
-    // The local token may link to policies that are not replicated yet, which the cached response of the primary
-    // includes. So prefer the cached permissions, unless the local records have changed since that response.
+    // The locally stored token may link to policies that are not replicated yet, whereas the primary's cached response
+    // includes those policies. So prefer the cached permissions, unless the local records have changed since that
+    // response.
     if (local !== undefined && before?.watch.fired !== false) {
       return this.#cache(secret, local.token, local.policies, lifetime)
     }
-    // With token replication, check for a token that is missing locally although its watch has fired. Such a token was
-    // replicated after the primary's response and then deleted. That holds even if the replicated token was never used
-    // here.
+    // With token replication, a token that is missing locally although its watch has fired must have been replicated
+    // after the primary's response and then deleted. Do not extend the cached permissions of such a token, even if the
+    // replicated token was never used here.
     if (before === undefined || (local === undefined && before.watch.fired && hasTokenReplication(acl)))
       return undefined
     this.#resolved.set(secret, { ...before, ...lifetime })
@@ -381,18 +384,15 @@ export class TokenResolver {
   }
 }
 
-/**
- * Returns whether missing records may still arrive from the primary, which requires that this datacenter replicates
- * from it.
- */
+/** Returns whether this datacenter replicates from the primary, so that missing records may still arrive. */
 function replicatesFromPrimary(tx: ReadTx): boolean {
   const followed = tx.followedPrimary()
   return followed === undefined || (followed.Datacenter !== '' && followed.Offered === '')
 }
 
 /**
- * Collects a token's policies and roles from the supplied objects and the tables. `missing` is true if any is in
- * neither.
+ * Collects a token's policies and roles from the supplied objects and the tables. `missing` is true if a linked policy
+ * or role is found in neither place.
  */
 export function expandTokenLinks(
   tx: ReadTx,

@@ -25,8 +25,8 @@ export interface WatchQuery extends BlockingQuery {
   /** Extracts the handler's input. `body` is undefined if the resource does not exist. */
   pick(body: string | undefined): JsonValue
   /**
-   * The field that identifies an event, set only if the response lists events instead of state. The handler gets each
-   * event once.
+   * The name of the field that identifies an event. Set only for watches whose response lists events instead of state,
+   * so that the handler gets each event only once.
    */
   readonly newsBy?: string
 }

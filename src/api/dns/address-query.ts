@@ -76,7 +76,7 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
     if (length === 0) return { labels, end: end ?? at + 1 }
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) {
       const to = ((length & ~COMPRESSION_POINTER_BITS) << 8) | (message[at + 1] ?? 0)
-      // Pointers must point backwards, so that they cannot form a loop.
+      // DNS name compression pointers must point backwards, so that they cannot form a loop.
       if (to >= at) throw malformed('a name points forward')
       end ??= at + 2
       at = to

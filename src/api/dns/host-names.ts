@@ -21,7 +21,7 @@ export interface DnsQueryContext {
   readonly token: string
   /** Aborted when the query is evicted because too many DNS queries are pending. */
   readonly signal: AbortSignal
-  /** How many more aliases may be followed. */
+  /** How many more CNAME records may be followed. */
   readonly aliasesLeft: number
 }
 
@@ -66,7 +66,10 @@ export class CnameResolver {
     return aliases.length === 1 ? found : named([])
   }
 
-  /** Resolves a host name. Returns undefined if the alias limit is reached or there is no recursor for it. */
+  /**
+   * Resolves a host name. Returns undefined if the CNAME chain is too long, or if the name needs a recursor and none is
+   * configured.
+   */
   #addresses(
     host: WireName,
     question: Question,
@@ -112,7 +115,10 @@ export class CnameResolver {
   }
 }
 
-/** Parses a response. Returns undefined if it is malformed, and the host is then returned without addresses. */
+/**
+ * Parses a recursor's response. Returns undefined if the response is malformed; the DNS answer then lists the host name
+ * without addresses.
+ */
 function addressesOf(answer: Buffer): AddressResponse | undefined {
   try {
     return readAddresses(answer)
@@ -156,7 +162,7 @@ function isAddress({ type }: DnsRecord): boolean {
   return type === TYPE.A || type === TYPE.AAAA
 }
 
-/** Caps a record's TTL at the TTL of the record that pointed to it. */
+/** Caps a record's TTL at `ttlSeconds`, the TTL of the CNAME or SRV record whose target was resolved. */
 function withMaxTtl(record: DnsRecord, ttlSeconds: number): DnsRecord {
   return { ...record, ttlSeconds: Math.min(record.ttlSeconds, ttlSeconds) }
 }

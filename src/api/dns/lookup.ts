@@ -19,7 +19,7 @@ export type Lookup =
   | {
       readonly kind: 'virtual'
       readonly service: string
-      /** Empty for the service as a whole. */
+      /** The port name; empty for the service as a whole. */
       readonly port: string
       readonly datacenter: string
       readonly domain: string
@@ -42,7 +42,7 @@ export interface Zone {
   readonly datacenter: string
 }
 
-/** @param questionLabels - the labels of the question, in any case */
+/** Parses a DNS question name into a lookup. @param questionLabels - the labels of the name, in upper or lower case */
 export function lookupOf(questionLabels: readonly string[], zone: Zone): Lookup {
   const labels = questionLabels.map((label) => label.toLowerCase())
   const reverse = reverseAddress(labels)

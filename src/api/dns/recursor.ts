@@ -15,7 +15,7 @@ import type { DnsSettings } from './settings.ts'
 const DNS_PORT = 53
 /** Fraction of the timeout after which the query is also sent to the next recursor (hedging). */
 const HEDGE_FRACTION = 1 / 4
-/** How long an unresponsive recursor stays at the end of the order. */
+/** How long an unresponsive recursor is tried only after all other recursors. */
 const SLOW_PENALTY_MS = 10_000
 
 export type RecursorSettings = Pick<DnsSettings, 'recursors' | 'recursorTimeoutMs' | 'recursorStrategy'>
@@ -24,7 +24,7 @@ export class Recursor {
   readonly #clock: Clock
   readonly #random: Random
   readonly #slots = new RecursorSlots()
-  /** Unresponsive recursors, with the time that each was found slow. */
+  /** Unresponsive recursors, each with the time at which it was marked as slow. */
   readonly #slow = new Map<string, number>()
 
   constructor(options: { readonly clock: Clock; readonly random: Random }) {
@@ -32,7 +32,10 @@ export class Recursor {
     this.#random = options.random
   }
 
-  /** Returns the first good response, with the query's ID, or undefined if there is none. */
+  /**
+   * Sends a query to the recursors. Returns the first NOERROR or NXDOMAIN response, with the query's ID, or undefined
+   * if there is none.
+   */
   query(
     message: Buffer,
     transport: Transport,

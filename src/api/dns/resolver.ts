@@ -50,7 +50,7 @@ import { type DnsSettings, serviceTtl } from './settings.ts'
 
 /** Timeout for a lookup in another datacenter. DNS clients give up after 5 s. */
 const REMOTE_TIMEOUT_MS = 4000
-/** Servers of the datacenter are registered under this name. */
+/** The catalog service under which the datacenter's servers are registered. */
 const SERVER_SERVICE = 'consul'
 /** The maximum SRV weight (RFC 2782). */
 const MAX_WEIGHT = 65_535
@@ -359,7 +359,7 @@ function hasTag({ Service }: CheckServiceNode, tag: string): boolean {
   return tag === '' || (Service?.Tags ?? []).some((each) => each.toLowerCase() === tag)
 }
 
-/** Falls back to the node's address for an instance whose address is the queried name itself. */
+/** If an instance's address is the queried DNS name itself, replaces that address with the node's address. */
 function withoutSelfReference(instance: CheckServiceNode, labels: readonly string[]): CheckServiceNode {
   const { Service } = instance
   if (Service === null || Service.Address === '' || wireName(Service.Address).key !== labels.join('.').toLowerCase()) {

@@ -15,8 +15,8 @@ import { Resolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
 /**
- * Maximum pending queries for our own names. Above the limit, the oldest query of the client with the most pending
- * queries fails with SERVFAIL.
+ * Maximum pending queries for names in our own domains. Above the limit, the oldest query of the client with the most
+ * pending queries fails with SERVFAIL.
  */
 export const MAX_PENDING_DNS_QUERIES = 1024
 const QR_BIT = 0x80
@@ -79,7 +79,7 @@ export class Responder {
    *
    * @param client - the client's address
    * @param clientToken - the client's own ACL token, if any
-   * @returns undefined for messages that get no response: too short, too long, or responses themselves
+   * @returns undefined if the message gets no response, because it is too short, too long, or itself a DNS response
    */
   respond(message: Buffer, transport: Transport, client = '', clientToken = ''): Buffer | Promise<Buffer> | undefined {
     const startedMs = this.#options.clock.nowMs()

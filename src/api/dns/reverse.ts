@@ -17,7 +17,7 @@ export class ReverseNames {
     this.#datacenter = datacenter
   }
 
-  /** Returns the name without the domain. */
+  /** Returns the DNS name of the node or service that has this address, without the domain suffix. */
   nameOf(address: string, { Dump }: IndexedNodeDump): string | undefined {
     if (Dump === null) return undefined
     let table = this.#tables.get(Dump)

@@ -42,7 +42,9 @@ export class DnsServer {
     this.#responder.configure({ ...DEFAULT_DNS_SETTINGS, ...settings })
   }
 
-  /** Responds to a message that did not arrive on the DNS port. Returns undefined if it gets no response. */
+  /**
+   * Responds to a DNS message that did not arrive on the DNS port. Returns undefined if the message gets no response.
+   */
   respond(...received: Parameters<Responder['respond']>): ReturnType<Responder['respond']> {
     return this.#responder.respond(...received)
   }
@@ -104,8 +106,8 @@ export class DnsServer {
   }
 
   async #listenUdp(host: string, port: number): Promise<UdpSocket> {
-    // The TCP listener is exclusive, so it has already detected any other process on this port. Not every system
-    // supports SO_REUSEPORT.
+    // The TCP listener binds its port exclusively, so opening it would already have failed if another process used this
+    // port. Not every system supports SO_REUSEPORT.
     if (!this.#options.isShared) return this.#bind(host, port, false)
     return this.#bind(host, port, true).catch(() => this.#bind(host, port, false))
   }

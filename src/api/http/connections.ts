@@ -15,13 +15,13 @@ export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
 
 export interface HttpLimits {
   /**
-   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the client with the
-   * most such connections has its oldest one closed.
+   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the server closes the
+   * oldest such connection of the client that has the most.
    */
   readonly pendingConnections: number
   /**
-   * Timeout for receiving a request's headers. For the first request it starts at accept and includes the TLS
-   * handshake.
+   * Timeout for receiving a request's headers. For a connection's first request, the timeout starts when the connection
+   * is accepted and includes the TLS handshake.
    */
   readonly headersTimeoutMs: number
   /** Maximum pipelined requests per connection. */
@@ -82,7 +82,7 @@ export class Connections {
 
   /** Counts a request. @returns the error response if the client has too many connections */
   onRequest(socket: Socket): ApiResponse | undefined {
-    // A connection is counted on its first request. Later requests cost only this check.
+    // A connection is counted against the per-client limit on its first request. Later requests return here.
     if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
     const client = networkOf(socket.remoteAddress ?? '')
     const open = this.#open.get(client) ?? 0
@@ -135,7 +135,7 @@ export class Connections {
   /** Like `closeIfUnread()`, for a response that bypassed node:http. */
   closeIfUndrained(socket: Socket): void {
     // Below the high-water mark Node.js emits no 'drain' event. No timeout is needed then, because every connection is
-    // allowed to buffer that much.
+    // allowed to buffer data up to the high-water mark.
     if (!socket.writableNeedDrain) return
     const { unreadTimeoutMs } = this.#options.limits
     const onTimeout = () => {

@@ -21,7 +21,7 @@ export class DirectExchange extends Exchange {
   readonly #request: WholeRequest
   readonly #socket: Socket
   readonly #options: DirectOptions
-  /** `last` means that the response was sent and the connection is closing. */
+  /** The state of the exchange. The value `last` means that the response was sent and the connection is closing. */
   #state: 'due' | 'answered' | 'last' | 'left' = 'due'
   #onGone: (() => void)[] = []
   /** The request cache entry, if an identical request can be served the same way. */

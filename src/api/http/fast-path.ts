@@ -28,7 +28,10 @@ export interface FastPathOptions extends DirectOptions {
   readonly handle: (exchange: DirectExchange, cached: CachedRequest | undefined) => boolean
 }
 
-/** Called whenever all of a connection's requests have been served, with the last request if it was cached. */
+/**
+ * Called whenever all of a connection's requests have been served. `last` is the request cache entry of the most recent
+ * request, if that request has an entry.
+ */
 export type OnIdle = (last: CachedRequest | undefined) => void
 
 export class FastPath {
@@ -72,7 +75,8 @@ export class FastPath {
       const cached = bytes === '' ? undefined : this.#requests.get(bytes)
       const leaves =
         connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#leaves(connection))
-      // Backpressure: a client that does not read takes the slow path, where node:http stops reading from it.
+      // Backpressure: a client that does not read its responses takes the slow path, where node:http stops reading that
+      // client's requests.
       if (!leaves && connection.isFree && !socket.writableNeedDrain) {
         if (cached !== undefined && this.#options.answer(cached, socket)) {
           this.#cacheHits++
@@ -157,7 +161,7 @@ class Connection {
   #leaves = false
   readonly #onIdle: OnIdle | undefined
   answered: CachedRequest | undefined
-  /** The last rebalancing round that this connection has been considered for. */
+  /** The last rebalancing round in which this connection was a candidate for closing. */
   rebalanceRound: number
   mustClose = false
 

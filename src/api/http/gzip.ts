@@ -9,7 +9,10 @@ import type { Steps } from './time-slicer.ts'
 
 /** Smaller bodies are not worth compressing. Consul's handler uses the same threshold. */
 export const GZIP_MIN_BYTES = 1400
-/** Bytes compressed independently per step. Deflate's window is an eighth of this, so little compression is lost. */
+/**
+ * Number of bytes compressed in one step, independently of the other steps. Deflate's window is an eighth of this size,
+ * so little compression is lost.
+ */
 export const GZIP_STEP_BYTES = 262_144
 const LEVEL = 4
 /** The gzip header: deflate, no file name or timestamp, OS Unix. */

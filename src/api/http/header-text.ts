@@ -18,7 +18,7 @@ const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'transfe
 
 /**
  * Sanitizes the configured response headers: encodes values as UTF-8, replaces line breaks with spaces and drops
- * invalid names. Node.js would otherwise write no response at all.
+ * invalid names. Given an invalid header, Node.js would write no response at all.
  */
 export function configuredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   return Object.entries(headers).flatMap(([name, value]) => {

@@ -153,7 +153,7 @@ function readBody(
     request.on('error', (error) => reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }, error)))
     const onClose = () => {
       // 'close' is also emitted after a complete body. Create the error only for an incomplete body, because creating
-      // it costs more than the rest of this function.
+      // an Error object costs more than the rest of this function.
       if (!request.readableEnded) reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }))
     }
     if (request.closed) onClose()

@@ -35,7 +35,7 @@ export class ParsedRequest implements ApiRequest {
   readonly #exchange: Exchange
   readonly #allowLargeBody: (token: string) => Promise<void>
 
-  /** @param allowLargeBody - throws if the token has no permission that needs a large body */
+  /** @param allowLargeBody - throws unless the token has a permission for which a large request body may be needed */
   constructor(
     exchange: Exchange,
     about: Pick<ApiRequest, 'rest' | 'query' | 'pretty' | 'token' | 'bringsToken'>,

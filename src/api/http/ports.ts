@@ -49,7 +49,7 @@ export interface HttpPortsOptions {
   readonly random: Random
   /** Whether worker threads also listen on the same ports. */
   readonly isShared?: boolean | undefined
-  /** 0 for the Node.js default of 16 KiB. */
+  /** Maximum size of a request's headers; 0 for the Node.js default of 16 KiB. */
   readonly maxHeaderBytes?: number | undefined
   readonly handshakeTimeoutMs?: number | undefined
   readonly onConnection: (socket: Socket) => void
@@ -104,7 +104,7 @@ export class HttpPorts {
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#receive(request, response)
     const { maxHeaderBytes = 0, handshakeTimeoutMs: handshakeTimeout } = this.#options
     const limits = {
-      // Overrides NODE_OPTIONS: the fast path relies on the strict grammar.
+      // Override any `--insecure-http-parser` in NODE_OPTIONS, because the fast path relies on strict HTTP parsing.
       insecureHTTPParser: false,
       headersTimeout: headersTimeoutMs,
       connectionsCheckingInterval: HEADERS_CHECK_MS,
@@ -115,8 +115,8 @@ export class HttpPorts {
     const secure = shown ? createTlsServer(shown, onRequest) : undefined
     const server = secure ?? createServer(limits, onRequest)
     server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS
-    // By default node:http would respond without notifying us, and the fast path would lose track of request
-    // boundaries.
+    // By default node:http would respond to an unknown `Expect` header without emitting a request, and the fast path
+    // would lose track of request boundaries.
     server.on('checkExpectation', (_, response) => void response.writeHead(417, { Connection: 'close' }).end())
     server.on('connection', onConnection)
     server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {

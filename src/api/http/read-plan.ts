@@ -52,7 +52,7 @@ export interface ReadRequestClient {
   readonly remoteAddress: string
   /** Calls back if the connection closes before the response is sent. */
   onGone(callback: () => void): void
-  /** Aborts when the client disconnects. It is created lazily. */
+  /** Aborts when the client disconnects. The signal is created lazily. */
   readonly signal: AbortSignal
   /**
    * Signals that the response is being rendered, so that a client that has half-closed the connection still receives
@@ -67,8 +67,8 @@ export interface ReadPlan {
   /** Returns the cached response if it is still valid. */
   cachedResponse(gzip: boolean): ApiResponse | undefined
   /**
-   * Returns the response if it is available synchronously. Otherwise returns undefined and delivers it later. Never
-   * throws: errors become responses.
+   * Returns the response if it is available synchronously. Otherwise returns undefined and passes the response to
+   * `caller.deliver()` later. Never throws: errors become responses.
    */
   serve(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined
   /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
@@ -207,8 +207,9 @@ class Plan<A, R> implements ReadPlan {
         return this.#response(prepared, gzip, false)
       }
       caller.deferHalfCloseFor(prepared)
-      // Do not store the prepared response in the plan. The request cache measures a plan's size only while it handles
-      // a request, so it would miss these bytes. The next request finds them in the query cache.
+      // Do not store the prepared response in the plan. The request cache measures a plan's size only while a request
+      // is being handled, so the response's bytes would not be counted. The next request finds the rendered bytes in
+      // the query cache.
       void prepared
         .then((late) => this.#response(late, gzip, false))
         .catch((thrown: unknown) => this.#error(thrown))

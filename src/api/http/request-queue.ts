@@ -16,11 +16,11 @@ const MAX_QUEUED_BYTES = 64 * 1024
 /** Counts of in-flight requests, across all connections. */
 export interface InFlightCounts {
   requests: number
-  /** The subset that are writes. */
+  /** How many of the in-flight requests are writes. */
   writes: number
 }
 
-/** Batches writes and runs them back to back once all readable connections have been polled. */
+/** Batches write requests and runs them back to back once all readable connections have been polled. */
 export class WriteBatcher {
   #waiting: (() => void)[] = []
 
@@ -47,7 +47,7 @@ export interface RequestQueueOptions {
   readonly gathering: WriteBatcher
   /** Receives data while no request is in flight. */
   readonly read: (chunk: Buffer) => void
-  /** Returns whether these bytes start a write on a connection with no request in flight. */
+  /** Returns whether `chunk` is the start of a write request, on a connection that has no request in flight. */
   readonly beginsWrite: (chunk: Buffer) => boolean
 }
 
@@ -81,7 +81,7 @@ export class RequestQueue {
   }
 
   /**
-   * Makes a request the current one until it is served.
+   * Marks a request as the connection's current request until it is served.
    * @param onFree - called once the request has been served, unless more data have arrived
    */
   take(exchange: DirectExchange, onFree: () => void): void {
@@ -149,7 +149,7 @@ export class RequestQueue {
     if (first === undefined) return
     this.#held = []
     this.#heldBytes = 0
-    // Resume before reading, because the reader may pause the socket again.
+    // Resume the socket before calling `#read`, because `#read` may pause the socket again.
     if (this.#socket.isPaused()) this.#socket.resume()
     this.#read(held.length === 1 ? first : Buffer.concat(held))
   }

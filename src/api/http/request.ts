@@ -16,7 +16,7 @@ export interface ApiRequest {
   readonly remoteAddress: string
   /** The request's token, or the agent's default token if it has none. */
   readonly token: string
-  /** Whether the client sent `token`, as opposed to it being the agent's default token. */
+  /** True if the client sent `token`; false if `token` is the agent's default token. */
   readonly bringsToken: boolean
   header(name: string): string | undefined
   /** Reads the body. @throws HanseError BODY_TOO_LARGE, or the error from `tooLarge` */

@@ -13,7 +13,7 @@ import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type Serializ
  */
 export const DEGRADED_HEADER = 'X-Hanse-Degraded'
 
-/** Headers that node:http writes itself, and writes differently if the configuration also sets them. */
+/** Headers that node:http writes itself. If the configuration also sets one of them, node:http's output changes. */
 const CONNECTION_HEADERS: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
 
 export interface ResponseWriterOptions {
@@ -101,8 +101,8 @@ export class ResponseWriter {
       response.destroy()
       return
     }
-    // Pass a small body as a string, which node:http sends in one write with the headers. For a large body, the saving
-    // is not worth the copy.
+    // Pass a small body as a string, which node:http sends in one write with the headers. For a large body, saving one
+    // write is not worth copying the body into a string.
     if (answer.body.length <= MAX_SINGLE_WRITE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
     else response.end(answer.body)
     if (response.writableLength > 0) this.#options.onPending(response)

@@ -37,7 +37,8 @@ export interface PlanRequest {
   /** The request's ACL token, or the agent's default token if the request has none. */
   readonly token: string
   /**
-   * Whether the client sent the token. Otherwise it is the agent's default token, which the client may use but not see.
+   * Whether the client sent `token`. If false, `token` is the agent's default token, which the client may use but not
+   * see.
    */
   readonly bringsToken: boolean
 }

@@ -95,7 +95,7 @@ export interface HttpAcl {
 
 /** A response that worker threads may serve for the same request until it is invalidated. */
 export interface ShareableResponse {
-  /** Identity key: always the same object for the same response. */
+  /** An object that identifies the response: the same response always has the same object. */
   readonly answer: object
   /** The status line and headers, except those that node:http adds. */
   readonly head: string
@@ -233,8 +233,8 @@ export class HttpServer {
     const shared = this.isPlain && this.#isForCaller(cached) ? cached.plan.share(cached.gzip) : undefined
     if (shared === undefined) return undefined
     const { answer: response, onInvalidated } = shared
-    // The shared cache entry must not reference the plan. That would keep the plan's response bodies in memory without
-    // any cache counting them.
+    // The shared cache entry must not reference the plan. Such a reference would keep the plan's response bodies in
+    // memory without any cache counting their size.
     const { times } = cached
     const used = (count: number) => times.add(0, count)
     return { answer: response, head: this.#writer.headOf(response), body: response.body, onInvalidated, used }
@@ -375,7 +375,7 @@ export class HttpServer {
     if (
       !READ_METHODS.has(method) &&
       this.#writers !== undefined &&
-      // A Unix socket client is not in any network.
+      // A Unix socket client has no IP address, so `allow_write_http_from` cannot match it.
       !this.#writers(exchange.remoteAddress)
     ) {
       throw apiError('WRITE_REFUSED', {})

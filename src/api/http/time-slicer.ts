@@ -23,7 +23,7 @@ interface Paused {
 
 export class TimeSlicer {
   readonly #clock: Clock
-  /** Oldest first. */
+  /** The paused tasks, oldest first. */
   readonly #paused: Paused[] = []
   #oldestIsNext = false
 

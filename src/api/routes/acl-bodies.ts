@@ -36,7 +36,8 @@ export async function aclBody<T>(
 }
 
 /**
- * Returns the ID from the path, which the body's ID must match if set. Empty for a new object.
+ * Returns the object ID from the URL path, or an empty string for a new object. If the body also has an ID, the two IDs
+ * must match.
  *
  * @throws HanseError BAD_PARAMETER, CREATE_WITH_ID
  */

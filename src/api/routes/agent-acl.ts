@@ -40,8 +40,9 @@ export function recoveryCallOptions({ endpoints }: RouteContext, request: ApiReq
 /**
  * Wraps a handler in an ACL check, if ACLs are enabled.
  *
- * Nothing can change between the ACL check and the handler. Either both find the same service for the path, or both
- * find none, in which case the handler rejects the request.
+ * The handler runs immediately after the ACL check, so the agent's state cannot change in between. The check and the
+ * handler therefore find the same service for the ID in the path. If there is no such service, the handler rejects the
+ * request.
  */
 export function withAclCheck(context: RouteContext, need: AclCheck, handler: Handler): Handler {
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
@@ -111,11 +112,17 @@ export interface AgentAclChecks {
   readonly nodeWrite: AclCheck
   readonly operatorRead: AclCheck
   readonly operatorWrite: AclCheck
-  /** Checks the service whose ID is in the path. A missing service requires no permission. */
+  /**
+   * Requires `service:write` on the service whose ID is in the path. If there is no such service, no permission is
+   * required.
+   */
   readonly serviceWrite: AclCheck
   readonly serviceRead: AclCheck
   readonly serviceReadByName: AclCheck
-  /** Requires write permission on the service of the check in the path, or on the node for a node check. */
+  /**
+   * Requires write permission on the owner of the health check whose ID is in the path: the check's service, or the
+   * node for a node check.
+   */
   readonly checkWrite: AclCheck
 }
 

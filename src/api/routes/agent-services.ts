@@ -227,7 +227,7 @@ const AGGREGATE_STATUS: Readonly<Record<Aggregate, number>> = {
   warning: 429,
   passing: 200,
 }
-/** Worst first. */
+/** The aggregate health statuses, worst first. */
 const SEVERITY: readonly Aggregate[] = ['maintenance', 'critical', 'warning', 'passing']
 const SERVICE_NOT_FOUND = 404
 

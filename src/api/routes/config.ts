@@ -81,8 +81,8 @@ function oneEntry(context: RouteContext) {
 }
 
 /**
- * Returns the 404 response for a missing entry, with the text that clients expect. Its index is that of the last
- * deletion.
+ * Returns the 404 response for a missing entry, with the text that clients expect. The response's index is the index of
+ * the last deletion.
  */
 function missing(text: string): Presented {
   return { kind: 'bytes', status: 404, headers: TEXT_TYPE, body: Buffer.from(text) }

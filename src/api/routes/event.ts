@@ -78,7 +78,7 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
     const { MaxQueryTime } = readOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const name = request.query.get('name') ?? ''
-    // Events hidden by ACLs neither change the index nor wake a blocking query.
+    // Events that ACLs hide from the token do not change the index and do not wake a blocking query.
     const seenBy = ({ allows }: AclPermissions) => agent.events.list().filter((event) => allows.eventRead(event.Name))
     const listed = (permissions: AclPermissions) =>
       seenBy(permissions).filter((event) => name === '' || event.Name === name)
@@ -89,7 +89,7 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
       const wait = (signal: AbortSignal) => nextEvent(context, agent, signal, waitMs, () => !same())
       if (same()) await context.endpoints.waiterSlots.withSlot(clientKeyOf(request.remoteAddress), request.signal, wait)
     }
-    // Resolve again, because the token may have lost permissions while blocked.
+    // Resolve the token again, because it may have lost permissions while the query was blocked.
     const permissions = await requestPermissions(context, request)
     const events = listed(permissions)
     const filtered = filteredHeaders(permissions, agent.events.list().length, seenBy(permissions).length)

@@ -144,7 +144,10 @@ function sessionOf(query: URLSearchParams): string {
   return query.get('acquire') ?? query.get('release') ?? ''
 }
 
-/** Indexes are below 2^53, so a larger value matches no entry even after rounding. */
+/**
+ * Parses `?cas=` as a number. A value above 2^53 is rounded, which is harmless: all indexes are below 2^53, so the
+ * value matches no entry either way.
+ */
 function casOf(query: URLSearchParams): number {
   return Number(uintParameter(query, 'cas'))
 }

@@ -69,7 +69,7 @@ function completed(context: RouteContext, body: Buffer): Session {
 }
 
 const target = (request: ApiRequest) => ({ Datacenter: request.datacenter, ...both(idOf(request)) })
-/** Sets the session ID in both request fields, because the receiving server may read either one. */
+/** Sets the session ID in both `SessionID` and `Session`, because the receiving server may read either field. */
 const both = (id: string) => ({ SessionID: id, Session: id })
 
 function destroyHandler(context: RouteContext): Handler {

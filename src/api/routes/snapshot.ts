@@ -27,7 +27,8 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
         'Content-Type',
         'application/x-gzip',
       ])
-      // An aborted stream has no terminator, so the client detects the truncation and rejects the archive.
+      // If the stream is aborted, the response lacks its final chunk, so the client detects the truncation and rejects
+      // the archive.
       pipeline(archive, response, () => {})
     },
   }

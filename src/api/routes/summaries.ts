@@ -40,7 +40,7 @@ interface ServiceSummary extends CheckCounts {
   /** The systems that registered the service, such as `kubernetes`, if they identify themselves. */
   readonly ExternalSources: readonly string[]
   readonly InstanceCount: number
-  /** Whether any of its instances has a sidecar. */
+  /** Whether any instance of the service has a sidecar. */
   readonly ConnectedWithProxy: boolean
   /**
    * The upstreams that the service's sidecars are registered with. An empty datacenter means the sidecar's own

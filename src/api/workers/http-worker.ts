@@ -33,7 +33,9 @@ const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
 interface CachedResponse extends Pick<SharedResponse, 'cacheHandle' | 'head'> {
-  /** A view of shared memory, valid only while the entry is current or pinned. */
+  /**
+   * The response body, as a view of shared memory. The view is valid only while the cache entry is current or pinned.
+   */
   readonly body: Buffer
   readonly untilMs: number
 }
@@ -69,7 +71,8 @@ export class HttpWorker {
     if (tls === undefined) {
       return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket, port))
     }
-    // The main thread learns of a connection only after its TLS handshake.
+    // The worker enforces the handshake timeout, because the main thread learns of a connection only after its TLS
+    // handshake.
     const timeoutMs = this.#options.handshakeTimeoutMs
     const handshakes = new PendingConnections({ clock: this.#clock, timeoutMs, onRefused: () => {} })
     const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
@@ -96,7 +99,7 @@ export class HttpWorker {
     this.#evict()
   }
 
-  /** Resolves once all connections are closed, which the main thread does at shutdown. */
+  /** Resolves once all connections are closed. The main thread closes them at shutdown. */
   async finish(): Promise<void> {
     await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
   }
@@ -265,7 +268,7 @@ class ClientConnection {
     return this.#isAtStart && this.#received === this.#settled.written && !this.#socket.writableNeedDrain
   }
 
-  /** @returns the last request, if it arrived alone and no other has arrived since */
+  /** @returns the bytes of the last request, if it arrived in one chunk and no other request has arrived since */
   onResponded({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
     if (read !== this.#sent) return undefined
     this.#settled = { read, written }

@@ -74,7 +74,7 @@ export type ToWorker =
   | {
       readonly kind: 'datagram'
       readonly id: number
-      /** Undefined if the message gets no response. */
+      /** The DNS response; undefined if the query gets no response. */
       readonly answer: Uint8Array | undefined
       readonly shared: SharedDatagram | undefined
     }
@@ -104,7 +104,7 @@ export type FromWorker =
       /** The client's address and port. */
       readonly address: string
       readonly port: number
-      /** The local address of the socket that received it. */
+      /** The local address of the socket that received the datagram. */
       readonly host: string
     }
   /** The worker failed to connect to the main thread's socket. `secret` identifies that socket. */

@@ -12,7 +12,7 @@ const OWNER_ONLY = 0o700
 
 export interface PrivateSocket {
   readonly path: string
-  /** Removes the directory. Call it after closing the server, which removes the socket. */
+  /** Removes the socket's directory. Close the server first, because closing it removes the socket file. */
   remove(): void
 }
 
@@ -39,7 +39,7 @@ async function listenIn(directory: string, server: Server): Promise<PrivateSocke
     try {
       rmdirSync(directory)
     } catch {
-      // The directory contains another server's socket.
+      // The directory cannot be removed because it contains another server's socket.
     }
   }
   try {

@@ -31,7 +31,7 @@ const FILES_PER_CONNECTION = 3
  */
 const MAX_FILE_LIMIT_FRACTION = 0.5
 const SECRET_BYTES = 16
-/** Errors of connect() which mean that the socket's file is gone or is not ours. */
+/** Error codes of connect() which mean that the main thread's socket file was removed or replaced. */
 const SOCKET_GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ENOTSOCK', 'ECONNREFUSED', 'EACCES'])
 const AGE_HEADER = '\r\nX-Consul-Lastcontact: '
 
@@ -50,8 +50,8 @@ export interface WorkerPoolOptions {
   readonly contact: () => Pick<LeaderContact, 'knownLeader'>
   /**
    * Returns the current staleness of the data. Return 0 only if no other process changes the data, because workers
-   * treat 0 as current forever. Any other value keeps growing in the workers, even while this thread is too busy to
-   * publish an update.
+   * treat 0 as never stale. Workers add the elapsed time to any other value, so the staleness keeps growing even while
+   * the main thread is too busy to publish an update.
    */
   readonly staleMs: () => number
 }
@@ -62,7 +62,10 @@ type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
 export class WorkerPool {
   readonly #options: WorkerPoolOptions
   readonly #generations = new Generations()
-  /** Exists only while there are threads, so that its shared memory is freed with them. */
+  /**
+   * The shared response cache. It exists only while there are worker threads, so that its shared memory is freed when
+   * the last thread exits.
+   */
   #cache: SharedCache | undefined
   #earlierUses = 0
   #socket: OpenSocket | undefined
@@ -184,7 +187,10 @@ export class WorkerPool {
     this.#closeSocket()
   }
 
-  /** Opens the socket for workers, replacing the current one. Already forwarded connections stay open. */
+  /**
+   * Opens the Unix socket that workers connect to, replacing any existing socket. Connections that are already being
+   * forwarded stay open.
+   */
   #listen(): Promise<void> {
     this.#listening ??= this.#openSocket().finally(() => {
       this.#listening = undefined

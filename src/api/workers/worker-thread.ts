@@ -49,7 +49,7 @@ async function run(
     socket.on('error', () => {})
     open.add(socket)
   }
-  // A server emits this after its last connection has closed.
+  // A TCP server emits 'close' after its last connection has closed.
   const closed = [...open].map((port) => new Promise((resolve) => port.once('close', resolve)))
   // Startup leaves 3 MiB of garbage, which a thread with such a small heap would never collect.
   ownHeap()?.collect()

@@ -88,7 +88,7 @@ export const authMethodSet = writeOperation({
       const before = tx.aclAuthMethods.get(AuthMethod.Name)
       if (CAS) checkCasIndex(`auth method "${AuthMethod.Name}"`, before, AuthMethod.ModifyIndex)
       const primary = datacenter === primaryDatacenter
-      // Keep the original spelling of the name, which binding rules and tokens refer to.
+      // Keep the letter case of the existing auth method's name, because binding rules and tokens refer to that name.
       const Name = before?.Name ?? AuthMethod.Name
       const method = prepareAuthMethod({ ...AuthMethod, Name }, { before, primary, bounds: EXPIRATION_BOUNDS })
       tx.putAclAuthMethod(method)
@@ -114,7 +114,7 @@ export const authMethodDelete = writeOperation({
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })
     await deleteTokens(state, method.Name)
     await state.write((tx) => tx.deleteAclAuthMethod(method.Name))
-    // Delete again, to catch tokens issued by logins that were in flight during the first pass.
+    // Delete the auth method's tokens again, to catch those issued by logins that were in flight during the first pass.
     await deleteTokens(state, method.Name)
     return true
   },

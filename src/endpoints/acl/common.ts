@@ -45,8 +45,8 @@ export function storedObjects(tx: ReadTx): StoredObjects {
 }
 
 /**
- * Returns the ACL lookups for writing a token. They resolve a link to a migrated policy or role to its copy in the
- * primary.
+ * Returns the policy and role lookups for writing a token. If a policy or role has been migrated to the primary, the
+ * lookups return the primary's copy in place of the original.
  *
  * `federation follow-primary` copies this datacenter's policies and roles to the new primary, and the first replication
  * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
@@ -76,7 +76,10 @@ function copyOf<T extends { readonly ID: string }>(
   return id === undefined ? own : (byId(id) ?? own)
 }
 
-/** Returns the stored spelling of an auth method's name, which its binding rules and tokens use. */
+/**
+ * Returns an auth method's name in the letter case in which it is stored. Binding rules and tokens refer to the auth
+ * method by that exact name.
+ */
 export function storedAuthMethodName(tx: ReadTx, name: string): string {
   return tx.aclAuthMethods.get(name)?.Name ?? name
 }

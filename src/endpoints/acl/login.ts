@@ -72,7 +72,7 @@ export const login = writeOperation({
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = objectsForToken(tx, context)
       const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
-      // Read each binding rule by ID, which makes its existence a precondition of the commit. A rule that was just
+      // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
       const links = bindIdentity(rules, identity, stored, datacenter)

@@ -92,7 +92,7 @@ export const policySet = writeOperation({
   },
 })
 
-/** Deletes a policy. Links to it remain but grant nothing. */
+/** Deletes a policy. Tokens and roles keep their links to the deleted policy, but those links grant nothing. */
 export const policyDelete = writeOperation({
   name: 'ACL.PolicyDelete',
   args: ACLPolicyDeleteRequest,

@@ -103,7 +103,7 @@ export const roleSet = writeOperation({
   },
 })
 
-/** Deletes a role. Links to it remain but grant nothing. */
+/** Deletes a role. Tokens keep their links to the deleted role, but those links grant nothing. */
 export const roleDelete = writeOperation({
   name: 'ACL.RoleDelete',
   args: ACLRoleDeleteRequest,

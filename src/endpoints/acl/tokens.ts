@@ -123,7 +123,7 @@ export const tokenList = readOperation({
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, given, context) {
     const args = { ...given, AuthMethod: storedAuthMethodName(tx, given.AuthMethod) }
-    // Setting neither flag includes both local and global tokens.
+    // If neither `IncludeLocal` nor `IncludeGlobal` is set, both local and global tokens are listed.
     const both = args.IncludeLocal === args.IncludeGlobal
     const tokens = candidates(tx, args)
       .filter(({ Local }) => both || Local === args.IncludeLocal)

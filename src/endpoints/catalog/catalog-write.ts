@@ -135,7 +135,9 @@ export function completeCheck(check: HealthCheck, node: string): HealthCheck {
   return { ...check, CheckID, Node: node, Status: check.Status === '' ? 'critical' : check.Status }
 }
 
-/** Writes the node unless the request skips the update. @returns the node name */
+/**
+ * Writes the node record, unless the node already exists and the request sets `SkipNodeUpdate`. @returns the node name
+ */
 export function writeNode(tx: WriteTx, args: RegisterRequest, datacenter: string): string {
   const known = tx.nodes.get(args.Node)
   if (known !== undefined && args.SkipNodeUpdate) return known.Node
@@ -166,7 +168,7 @@ function entriesOfNode(
   return { services: tx.services.ofNode(node), checks: tx.checks.ofNode(node) }
 }
 
-/** Rejects a node name that belongs to a live node with a different ID. */
+/** Rejects a registration whose node name already belongs to a live node with a different node ID. */
 function rejectNameConflict(known: Node | undefined, tx: WriteTx, args: RegisterRequest): void {
   if (known === undefined || known.ID === '' || args.ID === '' || known.ID === args.ID.toLowerCase()) return
   const alive = tx.checks.get(known.Node, SERF_HEALTH)

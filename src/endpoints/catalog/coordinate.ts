@@ -17,8 +17,8 @@ import { filterVisible } from '../permissions.ts'
 import { toGossipCoordinate } from './distances.ts'
 
 /**
- * Stores a node's coordinate. Updates for nodes that are not in the catalog yet are dropped, since the node will send
- * another.
+ * Stores a node's coordinate. An update for a node that is not in the catalog yet is dropped, since the node will send
+ * another update later.
  */
 export const update = writeOperation({
   name: 'Coordinate.Update',

@@ -47,8 +47,9 @@ export const serviceDump = readOperation({
 })
 
 /**
- * Returns the instances of one service kind. Ordinary services have the empty kind and make up most of the catalog. For
- * that kind, the query uses one watch on all instances, which is cheaper than one watch per instance.
+ * Returns the instances of one service kind. The kind "" selects ordinary services, which make up most of the catalog.
+ * For ordinary services, the query therefore uses a single watch on all instances, which is cheaper than one watch per
+ * instance.
  */
 function instancesOfKind(tx: ReadTx, kind: string): readonly CheckServiceNode[] {
   if (kind === '') return tx.allInstances().filter(({ Service }) => Service?.Kind === '')

@@ -44,7 +44,7 @@ export function allGatewayLinks(tx: ReadTx): readonly GatewayService[] {
   return [...new Set(names)].flatMap((name) => gatewayLinks(tx, name))
 }
 
-/** Returns whether the token may read both ends of a gateway-service link. */
+/** Returns whether the token may read both the gateway and its linked service. */
 export function canReadLink({ allows }: SharedPermissions, { Gateway, Service }: GatewayService): boolean {
   return allows.serviceRead(Gateway.Name) && allows.serviceRead(Service.Name)
 }
@@ -73,11 +73,11 @@ export function linkedGateways(tx: ReadTx, kind: GatewayKind, service: string): 
   return new Set(found.map(({ Name }) => Name))
 }
 
-/** Returns whether "*" can match a service, which requires an instance that is not a proxy. */
+/** Returns whether the "*" wildcard can match a service. The service must have an instance that is not a proxy. */
 const isTypicalService = (tx: ReadTx, service: string): boolean =>
   service !== SERVER_SERVICE_NAME && tx.services.named(service).some(({ service: { Kind } }) => Kind === '')
 
-/** Returns the filter for "*" on a listener with this protocol. */
+/** Returns the filter that limits the "*" wildcard to services whose protocol matches the listener's `protocol`. */
 const protocolFilter =
   (tx: ReadTx, protocol: string): WildcardFilter =>
   (service) =>

@@ -32,7 +32,7 @@ export interface AliasTarget {
 
 /** The existing records on a node, which a new registration could replace. */
 export interface NodeRecords {
-  /** The node name, in its stored spelling. */
+  /** The node name, in the letter case in which the catalog stores it. */
   readonly node: string
   services(id: string): readonly ServiceRecord[]
   checks(id: string): readonly CheckRecord[]
@@ -136,7 +136,7 @@ export function authorizeCatalogRegistration(permissions: AclPermissions, args: 
   authorizeChecks(permissions, registration)
 }
 
-/** Returns whether a registration would change its node. */
+/** Returns whether a registration would change the node's record in the catalog. */
 function changesNode(args: RegisterRequest, known: Node | undefined): boolean {
   if (known === undefined) return true
   if (args.SkipNodeUpdate) return false

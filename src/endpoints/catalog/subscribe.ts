@@ -147,8 +147,8 @@ async function withUnchangedPermissions<T>(
 }
 
 /**
- * Returns a key that identifies the token's permissions. The key is a constant if the request targets another
- * datacenter, which then enforces the ACLs.
+ * Returns a key that identifies the token's permissions. If the request targets another datacenter, the key is a
+ * constant, because the target datacenter enforces the ACLs.
  */
 async function localPermissionsKey(
   endpoints: Endpoints,

@@ -45,9 +45,9 @@ export const virtualIpForService = callOperation({
 })
 
 interface PendingChanges {
-  /** Names that need a virtual IP. */
+  /** Service and port names that need a virtual IP. */
   readonly missing: readonly string[]
-  /** Names whose virtual IP can be released. */
+  /** Service and port names whose virtual IP can be released. */
   readonly unused: readonly string[]
   /** Instances whose virtual IP tags are out of date. */
   readonly staleTags: readonly ServiceInstance[]
@@ -79,7 +79,10 @@ function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
   return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && name !== '*'), ...elsewhere]
 }
 
-/** Returns the names reached through an instance: its service and the service's named ports. */
+/**
+ * Returns the names that clients can dial to reach an instance: the name of the instance's service, and that service's
+ * named ports.
+ */
 function namesOf(service: NodeService): readonly string[] {
   const name = logicalServiceName(service)
   return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => servicePortName(name, Name))]
@@ -101,7 +104,8 @@ export async function assignVirtualIps(state: State): Promise<boolean> {
 }
 
 /**
- * Applies one batch of pending virtual IP changes. @returns if nothing was pending, a watch on the state that was read
+ * Applies one batch of pending virtual IP changes. @returns a watch on the state that was read if nothing was pending,
+ * otherwise undefined
  */
 async function applyPendingChanges(state: State): Promise<Watch | undefined> {
   const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))

@@ -38,8 +38,8 @@ function sourcesWithDatacenter(entry: ServiceIntentions | undefined): ReadonlyMa
 /**
  * Validates a config entry write in the primary.
  *
- * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds a source with a datacenter and a server in the
- *   federation does not support that
+ * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds an intention with a source datacenter while some
+ *   server in the federation does not support source datacenters
  */
 export function requireEnforceableIntentions(
   { callerDatacenters }: Ports,

@@ -56,7 +56,9 @@ function intentionOf({ Intention: given }: IntentionRequest): Intention {
   return given
 }
 
-/** The new config entry for one destination. `entry` is null if the change deletes it. */
+/**
+ * The new service-intentions config entry for one destination. `entry` is null if the change deletes the config entry.
+ */
 interface EntryChange {
   readonly destination: string
   readonly entry: ServiceIntentions | null

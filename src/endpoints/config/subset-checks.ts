@@ -9,7 +9,10 @@ import type { ReadTx } from '#state'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
 import { checkServiceNodeFields } from '../filter-fields.ts'
 
-/** @throws HanseError ENTRY_INVALID for an invalid filter, or a subset whose SNI name collides with a service's */
+/**
+ * Validates the subsets of a service-resolver. @throws HanseError ENTRY_INVALID for an invalid filter, or if a subset's
+ * SNI name collides with the SNI name of a service
+ */
 export function checkSubsets(tx: ReadTx, before: ConfigEntry | undefined, entry: ConfigEntry): void {
   if (entry.Kind !== 'service-resolver') return
   const known = new Map(Object.entries((before?.Kind === entry.Kind ? before.Subsets : null) ?? {}))

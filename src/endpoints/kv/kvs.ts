@@ -20,8 +20,8 @@ export const MAX_CONFIGURABLE_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STOR
 const MAX_KEY_BYTES = MAX_STORE_KEY_BYTES - 64
 
 /**
- * The handler for each `Op`. It returns whether the condition was met; the result is meaningless for unconditional
- * writes.
+ * The handler for each `Op`. A handler returns whether the operation's condition was met; that result is meaningless
+ * for unconditional writes.
  */
 const OPERATIONS: Readonly<Record<string, (tx: WriteTx, entry: DirEntry) => boolean>> = {
   set: (tx, entry) => {

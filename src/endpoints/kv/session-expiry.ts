@@ -22,7 +22,10 @@ const TICK_MS = 250
  * noticed.
  */
 const IDLE_TICK_MS = 1_000
-/** A tick this late means that the server was stalled and clients could not renew, so all timers restart. */
+/**
+ * A timer tick that is this late means that the server was stalled and clients could not renew their sessions, so all
+ * timers restart.
+ */
 const STALL_MS = 5_000
 const REPAIR_INTERVAL_MS = 30_000
 /** Multiplier on the TTL, to allow for renewals in transit and for slow client clocks. */

@@ -48,8 +48,9 @@ export const apply = writeOperation({
 })
 
 /**
- * Rejects the federation state of a datacenter that uses another datacenter's name, because it would overwrite that
- * datacenter's gateways. The datacenter that had the name first keeps it as long as one of its servers is alive.
+ * Rejects a federation state from a datacenter whose name is already used by another datacenter, because the write
+ * would overwrite the other datacenter's mesh gateways. The datacenter that had the name first keeps the name as long
+ * as one of its servers is alive.
  *
  * @throws DATACENTER_NAME_TAKEN, naming the servers of both datacenters
  */

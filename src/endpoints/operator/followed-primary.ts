@@ -28,8 +28,8 @@ import { ownData } from './own-data.ts'
 const MAX_LOGGED_TOKENS = 16
 
 /**
- * Starts replicating from the primary with this cluster ID, which must be the new primary that was detected
- * (`Offered`). With `Keep`, the data that this datacenter created are first copied to that primary.
+ * Starts replicating from the primary with the requested cluster ID. That ID must belong to the newly detected primary
+ * (`Offered`). With `Keep`, the data that this datacenter created are first copied to the new primary.
  */
 export const followPrimary = writeOperation({
   name: 'Hanse.FollowPrimary',
@@ -64,7 +64,8 @@ export const followPrimary = writeOperation({
         tx.putFollowedPrimary({ ...before, ...(hasMigratedAclObjects(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
     // Verify that the responding primary is still the one that the operator chose, because the primary may have been
-    // replaced again unnoticed. Do not write to a different primary, or treat the objects that it lacks as deleted.
+    // replaced again unnoticed. A different primary must not be written to, and the objects that a different primary
+    // lacks must not be treated as deleted.
     const requireOffered = async () => {
       const found = primaryFingerprintOf(await createPrimaryRpcClient(context, '')(roots, DCSpecificRequest.of()))
       if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })

@@ -37,7 +37,7 @@ export async function fetchMigratedAclObjects(
   Token: string,
 ): Promise<PrimaryAclObjects | undefined> {
   let denial: unknown
-  // Without -keep, the operator's token may be valid only in this datacenter, so fall back to the replication token,
+  // Without -keep, the operator's token may be valid only in this datacenter. So fall back to the replication token,
   // which can read everything that will be replicated.
   for (const token of [Token, context.acl.replicationToken()]) {
     try {
@@ -60,7 +60,7 @@ function emptyIfAclsDisabled(error: unknown, copies: CopiedAclIds): PrimaryAclOb
 async function fetchCopiesWith(Token: string, context: CallContext, copies: CopiedAclIds): Promise<PrimaryAclObjects> {
   const { state, acl } = context
   const callPrimary = createPrimaryRpcClient(context, Token)
-  // Logins keep creating tokens in the meantime, and those may link to any policy or role.
+  // Logins keep creating tokens in the meantime, and the new tokens may link to any policy or role.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
     const [roles, tokens] = [tx.aclRoles.all(), tx.aclTokens.all().filter(({ Local }) => Local)]
@@ -153,7 +153,10 @@ interface RelinkOptions<T> {
   readonly copies: CopiedAclIds
   /** Returns whether a token would lose a deny rule with its new links, in which case it is deleted. */
   readonly losesDenial: (tx: ReadTx, token: ACLToken) => boolean
-  /** Called in each transaction. @throws if the decision no longer applies */
+  /**
+   * Called in each relinking transaction. @throws if the operator's decision to replicate from this primary no longer
+   * applies
+   */
   readonly check: (tx: ReadTx) => void
   readonly decide: (tx: WriteTx) => T
 }
@@ -202,9 +205,9 @@ export async function relinkToMigratedAclObjects<T extends object>(
     await state.write((tx) => {
       const role = tx.aclRoles.get(ID)
       if (role === undefined) return
-      // Relink the role to a policy's copy only if the copy has the same rules; it may have been changed or deleted
-      // since it was made. The role's rules must not change here, because they are the baseline for checking whether a
-      // token loses a deny rule.
+      // Relink the role to a policy's copy only if the copy has the same rules as the original; the copy may have been
+      // changed or deleted since the migration. The role's rules must not change here, because they are the baseline
+      // for checking whether a token loses a deny rule.
       const rulesOf = (id: string) => {
         const policy = tx.aclPolicies.get(id)
         return policy && policiesForDatacenter([policy], datacenter)[0]?.Rules

@@ -48,7 +48,10 @@ export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boole
   return ClusterID !== '' || DataOrigin !== ''
 }
 
-/** The empty primary identity. While it is recorded, replicating from any primary needs an operator's decision. */
+/**
+ * The empty primary identity. While this identity is recorded, replication from any primary starts only after an
+ * operator runs `federation follow-primary`.
+ */
 export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
 /** Returns whether `follow-primary -keep` has copied any local policy or role to the primary. */
@@ -57,8 +60,8 @@ export function hasMigratedAclObjects(copies: CopiedAclIds | null): boolean {
 }
 
 /**
- * Returns whether any policy or role is stored next to its copy from the primary. That is the case between
- * `follow-primary -keep` and the first replication round.
+ * Returns whether any policy or role is stored twice: as the local original and as its copy from the primary. That is
+ * the case between `follow-primary -keep` and the first replication round.
  */
 export function hasOriginalAndMigratedAclObjects(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
   return (
@@ -76,8 +79,8 @@ export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots:
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
   if (known.DataOrigin === '' || isKnown(DataSet)) return true
-  // Compare the data origin instead if nothing more has been recorded: right after an operator's decision, or for a
-  // primary without a CA.
+  // If the store ID or the cluster ID has not been recorded, compare only the data origin. This happens right after an
+  // operator has chosen the primary, or if the primary has no CA.
   if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
   const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
   if (!isOriginUnknown && !isKnown(DataOrigin)) return false
@@ -139,8 +142,8 @@ function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boole
 }
 
 /**
- * Returns the `FollowedPrimary` record. Earlier Hanse versions did not clear the record when this datacenter became a
- * primary, so it is ignored in that case.
+ * Returns the `FollowedPrimary` record. Ignores a leftover record in a datacenter that has since become a primary,
+ * because earlier Hanse versions did not clear the record on promotion.
  */
 function followedPrimaryRecord(tx: ReadTx): FollowedPrimary | undefined {
   const followed = tx.followedPrimary()

@@ -33,8 +33,8 @@ export function relinkedToCopies(
  * Returns a predicate that tests whether a token would lose a deny rule.
  *
  * @param copies - maps policies and roles to their replacements
- * @param primaryObjects - the primary's version of every object that tokens link to; undefined if they cannot be read, in which
- *   case any of them may exist there
+ * @param primaryObjects - the primary's version of every policy and role that tokens link to. Undefined if the
+ *   primary's objects cannot be read; any of the linked policies and roles may then exist in the primary.
  */
 export function createLosesDenyRuleTest(
   { acl, datacenter }: Pick<CallContext, 'acl' | 'datacenter'>,

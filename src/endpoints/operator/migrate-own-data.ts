@@ -82,7 +82,8 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     rules.some(({ BindType, BindName }) => BindType === type && canExpandTo(BindName, name))
   const isNeeded = (type: BindType, objects: readonly NamedAclObject[]) =>
     objects.length > 0 || rules.some(({ BindType }) => BindType === type)
-  // A login that a binding rule binds to a role also gets the primary's version of the role's policies.
+  // If a binding rule grants a role, the tokens issued by logins also get the primary's version of that role's
+  // policies.
   const ofBoundRoles = new Set(
     own.roles.flatMap(({ Name, Policies }) => (isBound('role', Name) ? (Policies ?? []).map(({ ID }) => ID) : [])),
   )
@@ -144,7 +145,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     links.roles.set(role.ID, there.id)
   }
   // A binding rule may name a policy or role that does not exist locally. Logins get nothing from that rule now, but
-  // would get the primary's object of that name.
+  // after the migration they would get the primary's policy or role of that name.
   const copied = new Set([...links.policies.values(), ...links.roles.values()])
   const isGained = (type: BindType, { ID, Name }: NamedAclObject, here: NamedAclObject | undefined) =>
     here === undefined && !copied.has(ID) && isBound(type, Name)
@@ -226,7 +227,8 @@ async function rejectionReason(callPrimary: CallPrimary, writing: Promise<unknow
     return undefined
   } catch (error) {
     if (!endpointError.is(error, 'REMOTE_ERROR')) throw error
-    // Check that the primary can reach its store. If it cannot, the error is not about the object.
+    // Check that the primary can reach its store. If it cannot, the write failed because of the outage, not because the
+    // primary rejected the object.
     await callPrimary(get, ConfigEntryQuery.of({ Kind: 'mesh', Name: 'mesh', RequireConsistent: true }))
     return messageOf(error)
   }
@@ -300,7 +302,10 @@ function isDenial(entry: ConfigEntry): boolean {
   return entry.Kind === 'service-intentions' && (entry.Sources ?? []).every((source) => source?.Action === 'deny')
 }
 
-/** Entries may depend on each other, so rejected entries are retried as long as each pass writes at least one. */
+/**
+ * Writes config entries that may depend on each other. Rejected entries are retried as long as each pass writes at
+ * least one entry.
+ */
 async function migrateInAnyOrder(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
   const conflicts: string[] = []
   let left = entries

@@ -33,7 +33,7 @@ export { usage } from '../catalog/usage.ts'
 
 /** How long a server stays out of leader elections after it has stepped down or was told to stand down. */
 export const STAND_DOWN_MS = 5_000
-/** How long the target server has to acquire leadership. */
+/** How long the target of a leadership transfer has to become the leader. */
 const TRANSFER_TIMEOUT_MS = 4_000
 const TRANSFER_POLL_MS = 50
 const SERF_STATUS = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 } as const

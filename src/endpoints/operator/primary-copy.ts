@@ -45,8 +45,9 @@ interface CopyOptions<T, S> {
    */
   readonly isNewlyLinked: boolean
   /**
-   * Given the primary's object of the same name, returns the local object with that object's datacenter scope and
-   * links. If the two hashes are then equal, both objects grant the same permissions in this datacenter.
+   * Returns the local object with its datacenter scope and links replaced by those of `namesake`, the primary's object
+   * of the same name. If the result has the same hash as `namesake`, both objects grant the same permissions in this
+   * datacenter.
    */
   readonly alike: (namesake: S) => T
   readonly write: (made: T) => Promise<S>
@@ -55,7 +56,7 @@ interface CopyOptions<T, S> {
 /** The primary's counterpart of a local policy or role. */
 interface PrimaryCopy {
   readonly id: string
-  /** Whether the tokens that use the local object keep the same permissions. */
+  /** Whether the primary's counterpart gives tokens the same permissions as the local object does. */
   readonly isSame: boolean
 }
 
@@ -71,8 +72,8 @@ export async function findOrCreateInPrimary<T extends NamedAclObject, S extends 
   { datacenter, all, made, hashOf, isBound, alike, write, isNewlyLinked }: CopyOptions<T, S>,
 ): Promise<PrimaryCopy> {
   const isHash = (hash: Uint8Array | null, object: T) => hash !== null && hashOf(object).equals(hash)
-  // The same ID exists in the primary if the object was replicated from there earlier. It may have been changed or
-  // renamed in the primary since. Local tokens keep linking to it.
+  // The primary has an object with the same ID if the local object was replicated from the primary earlier. The
+  // primary's object may have been changed or renamed since. Local tokens keep linking to that ID.
   const known = all.byId.get(own.ID)
   let isSame = known === undefined || [own, made].some((one) => isHash(known.Hash, { ...one, Name: known.Name }))
   for (let at = 0; ; at++) {

@@ -12,7 +12,10 @@ import type { GrpcCall } from '#net'
 export const TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
 /** Delay before responding to a repeated request. */
 export const REPEAT_DELAY_MS = 15_000
-/** Requests remembered per connection. At the limit the set is cleared, and requests are served immediately again. */
+/**
+ * Maximum number of requests that are remembered per connection to detect repeats. At the limit, all remembered
+ * requests are forgotten, so their next repeat is served without delay.
+ */
 const MAX_REMEMBERED = 4096
 
 /** Serves the trust bundle requests of one connection. */

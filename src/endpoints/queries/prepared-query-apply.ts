@@ -35,8 +35,8 @@ export const apply = writeOperation({
   reply: string,
   scope: 'datacenter',
   authorize({ Op, Query }, permissions) {
-    // Only the submitted query is authorized here. The stored query with that ID is authorized inside the transaction
-    // that changes it.
+    // Only the submitted query is authorized here. An existing query with the same ID is authorized later, inside the
+    // transaction that changes or deletes it.
     if (Op !== 'delete' && Query !== null) requireWrite(permissions, Query)
   },
   async run({ state, random, permissions }, { Op, Query }) {

@@ -139,7 +139,10 @@ function hasTags(tags: readonly string[] | null, wanted: readonly string[] | nul
   )
 }
 
-/** Returns the source for sorting by distance. The request overrides the query's `Near`. */
+/**
+ * Returns the node from which distances are measured for sorting. A source given in the request overrides the prepared
+ * query's `Near`.
+ */
 function nearTo(
   tx: ReadTx,
   near: string,

@@ -11,15 +11,15 @@ export const MAX_QUERY_NAME = 253
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 /**
- * Returns whether the text looks like a query ID. A query name must not look like one, because the same lookup accepts
- * both names and IDs.
+ * Returns whether the text looks like a query ID. A query name must not look like an ID, because the same lookup
+ * accepts both names and IDs.
  */
 export const isQueryId = (text: string): boolean => UUID.test(text)
 
 /**
  * Finds a prepared query by ID or name, and renders a template with the requested name.
  *
- * @throws HanseError QUERY_NOT_FOUND; INVALID_REQUEST for a template's ID, which provides no name to render
+ * @throws HanseError QUERY_NOT_FOUND; INVALID_REQUEST if a template is requested by ID, because rendering needs a name
  */
 export function findQuery(tx: ReadTx, idOrName: string): PreparedQuery {
   if (idOrName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide a query ID or name' })

@@ -13,7 +13,7 @@ import type { Router } from '../ports.ts'
 /** A snapshot archive and the index that it was taken at. */
 export interface SavedSnapshot {
   readonly index: number
-  /** Must be read to the end or destroyed. */
+  /** The archive stream. The caller must read it to the end or destroy it. */
   readonly archive: Readable
 }
 
@@ -63,7 +63,10 @@ export async function requestRemoteSnapshot(
   }
 }
 
-/** Returns whether the reply never arrived, in which case the error from sending the request is more informative. */
+/**
+ * Returns whether the error means that the reply never arrived. In that case, the error from sending the request is
+ * more informative.
+ */
 function isMissingReply(error: unknown): boolean {
   return /stream ended in its first value|premature close|aborted/i.test(messageOf(error))
 }
