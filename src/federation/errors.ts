@@ -43,7 +43,7 @@ export const federationError = errorTable({
     /** `known` is empty if the primary has the same cluster ID but different data. */
     message: ({ datacenter, known, found }: { datacenter: string; known: string; found: string }) =>
       known === ''
-        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that store was reinitialized`
+        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
       `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
