@@ -22,7 +22,10 @@ export interface AuthMethodDependencies {
   readonly clock: Clock
 }
 
-/** An auth method that is ready for logins. Reuse it while the method is unchanged, because it caches fetched keys. */
+/**
+ * An auth method that is ready for logins. This object caches fetched keys, so reuse it while the stored auth method is
+ * unchanged.
+ */
 export interface AuthMethod {
   readonly name: string
   readonly schema: IdentitySchema
@@ -99,7 +102,7 @@ export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
 
 /** The context for validating a new or updated auth method. */
 export interface AuthMethodRules {
-  /** The existing method with that name, or undefined for a new one. */
+  /** The stored auth method with the same name, or undefined if the auth method is being created. */
   readonly before: ACLAuthMethod | undefined
   /** Whether this is the primary datacenter. */
   readonly primary: boolean

@@ -184,16 +184,16 @@ export class Authorizer {
   }
 
   /**
-   * Whether the token has `service:write` on at least one service, which grants read access to data that every mesh
-   * service may see.
+   * Whether the token has `service:write` on at least one service. Such a token may read the data that is visible to
+   * every mesh service.
    */
   serviceWriteAny(): boolean {
     return this.#byDefault || this.#tables.service.written.some(grantsWrite)
   }
 
   /**
-   * Whether the token has a legitimate reason to send large requests. True if it has any write permission, or has
-   * `key:read`, because one transaction can read many keys.
+   * Whether the token has a legitimate reason to send large requests. True if the token has any write permission. Also
+   * true if the token has `key:read`, because one transaction can read many keys.
    */
   sendsLargeRequests(): boolean {
     if (this.#byDefault || this.#tables.key.written.some(grantsRead) || [...this.#scalars.values()].some(grantsWrite))
@@ -227,7 +227,7 @@ export class Authorizer {
 
   /**
    * Whether all, some or none of the records with this name are readable. The result can be `some` because lookups
-   * ignore case, whereas a grant applies only to its exact spelling.
+   * ignore case, whereas a rule grants access only to names that match it case-sensitively.
    */
   readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadCoverage {
     if (this.#named(resource, name, grantsRead)) return 'all'

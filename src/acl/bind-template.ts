@@ -3,7 +3,7 @@
  * for `${`.
  *
  * Values are lower-cased, as service and node names require, while the literal text is unchanged. A missing variable is
- * an error rather than an empty string, because the shortened result could be the name of a different, existing object.
+ * an error. Substituting an empty string instead could produce the name of a different, existing object.
  *
  * Source: the public binding rule reference; error messages as in test/vectors/cli-acl.txt.
  */

@@ -8,7 +8,10 @@
 export const RESERVED_ID_PREFIX = '00000000-0000-0000-0000-0000000000'
 
 export const ANONYMOUS_ACCESSOR = '00000000-0000-0000-0000-000000000002'
-/** The secret that an empty token resolves to. It is not a UUID, so no generated token can have it. */
+/**
+ * The secret ID of the anonymous token, used when a request has no token. The value is not a UUID, so it cannot collide
+ * with the secret of a generated token.
+ */
 export const ANONYMOUS_SECRET = 'anonymous'
 
 export const GLOBAL_MANAGEMENT_ID = '00000000-0000-0000-0000-000000000001'

@@ -11,8 +11,8 @@ import { checkTemplatedPolicy } from './templated-policies.ts'
 type Identities = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
 /**
- * The token or role that has the identities. `local` marks a local token, which exists in one datacenter, so its
- * identities must not list datacenters.
+ * The token or role that the identities belong to. `local` is true for a local token. A local token exists in only one
+ * datacenter, so its identities must not list datacenters.
  */
 export interface IdentityOwner {
   readonly kind: 'token' | 'role'

@@ -2,7 +2,8 @@
  * Compiles the rules of all of a token's policies into one authorizer.
  *
  * Rules for the same name are merged across policies, with the precedence deny, write, list, read. The `intentions`
- * levels of service rules are merged separately; if no rule sets one, it is derived from the service's level.
+ * levels of service rules are merged separately. If no rule for a service sets `intentions`, that level is derived from
+ * the service's access level.
  */
 import { foldCase } from '#base'
 import { Authorizer, type DefaultPolicy, type NamedRules, type NamedTables } from './authorizer.ts'

@@ -47,8 +47,8 @@ const UNKNOWN_CA_CODES = new Set([
 ])
 
 /**
- * Rewords Node's error for an unknown CA. Node's message suggests Node options, but the fix belongs in the auth
- * method's configuration.
+ * Rewords the Node.js error for an unknown CA. The original message suggests Node.js command-line options, but the user
+ * needs to fix the auth method's configuration.
  */
 function explainUnknownCa(error: Error, caPem: string | undefined): Error {
   if (!UNKNOWN_CA_CODES.has(codeOf(error) ?? '')) return error

@@ -27,7 +27,10 @@ export function templatedPolicyPolicy(templated: ACLTemplatedPolicy): ACLPolicy 
   return syntheticPolicy(templated.TemplateName, templated.TemplateVariables?.Name ?? '', templated.Datacenters)
 }
 
-/** Renders a template for a name as a synthetic policy. The preview endpoint returns this too. */
+/**
+ * Renders a policy template with the given name and returns the result as a synthetic policy. The templated policy
+ * preview endpoint also uses this function.
+ */
 export function syntheticPolicy(template: string, name: string, datacenters: readonly string[] | null): ACLPolicy {
   const rules = renderTemplate(template, name)
   const id = `${Buffer.from(rules, 'utf8').toString('hex')}${ID_SUFFIX}`

@@ -30,19 +30,19 @@ export interface JwtConfig {
   readonly keys: JwtKeyLocation
   readonly algorithms: readonly string[]
   /**
-   * The required `iss` claim. If empty, `iss` must equal the issuer in the OIDC discovery document. If there is no
-   * discovery either, any issuer is accepted.
+   * The required `iss` claim. If `boundIssuer` is empty, `iss` must equal the issuer in the OIDC discovery document. If
+   * OIDC discovery is not configured either, any issuer is accepted.
    */
   readonly boundIssuer: string
-  /** A token must have one of these audiences. If the list is empty, a token must have no audience. */
+  /** A JWT must have one of these audiences. If the list is empty, the JWT must have no audience. */
   readonly boundAudiences: readonly string[]
   /**
-   * Maps a claim name, or a JSON pointer to a claim, to the name under which binding rules see its value:
+   * Maps a claim, given by name or by JSON pointer, to a variable name. Binding rules refer to the claim's value as
    * `value.<name>`.
    */
   readonly claims: ReadonlyMap<string, string>
   /**
-   * Maps a claim name, or a JSON pointer to a claim, to the name under which selectors see its list of values:
+   * Maps a list claim, given by name or by JSON pointer, to a variable name. Selectors refer to the claim's values as
    * `list.<name>`.
    */
   readonly listClaims: ReadonlyMap<string, string>
@@ -131,7 +131,10 @@ function keyLocation(reader: ConfigReader): JwtKeyLocation {
   return { type: 'keys', keys }
 }
 
-/** Whether a URL is plain HTTP on loopback, which needs no TLS. Nomad serves its keys that way by default. */
+/**
+ * Whether a URL is plain HTTP on a loopback address, which needs no TLS. By default, Nomad serves its signing keys at
+ * such a URL.
+ */
 function isLocalHttp(url: string): boolean {
   if (!URL.canParse(url)) return false
   const { protocol, hostname } = new URL(url)

@@ -24,7 +24,7 @@ export interface VerificationKey {
 /** The source of an auth method's keys. */
 export type JwtKeyLocation =
   | { readonly type: 'keys'; readonly keys: readonly VerificationKey[] }
-  /** A JWKS URL, or an issuer whose discovery document contains that URL. */
+  /** `url` is either a JWKS URL, or the URL of an OIDC issuer whose discovery document contains the JWKS URL. */
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
 /** How long fetched keys are cached. */
@@ -64,7 +64,7 @@ export function keysOfSet(text: string): VerificationKey[] | undefined {
   return list.slice(0, MAX_SET_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
 }
 
-/** Only the public members are read, so any private key material in a set is ignored. */
+/** The public JWK fields. Only these fields are read, so any private key material in a JWK set is ignored. */
 const PUBLIC_MEMBERS = ['kty', 'crv', 'x', 'y', 'n', 'e'] as const
 
 function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
@@ -113,7 +113,8 @@ export class KeySource {
     const stale = this.#cachedWithin(KEYS_STALE_MS)
     if (!stale) return await this.#fetch(place)
     const refreshed = this.#fetch(place).catch(() => stale)
-    // During an outage, logins do not wait for the timeout of each retry.
+    // During a provider outage, return the stale keys immediately, so that logins do not wait for each retry to time
+    // out.
     return this.#failure ? stale : await refreshed
   }
 
@@ -135,7 +136,10 @@ export class KeySource {
     return cached && this.#clock.nowMs() - cached.atMs < maxAgeMs ? cached.set : undefined
   }
 
-  /** Joins the fetch in progress or starts one. During the backoff after a failure, rejects with that failure. */
+  /**
+   * Joins the key fetch that is in progress, or starts a new fetch. During the backoff after a failed fetch, rejects
+   * with the error of that fetch.
+   */
   #fetch(place: RemoteKeyLocation): Promise<KeySet> {
     if (this.#failure && this.#clock.nowMs() < this.#failure.retryAtMs) return Promise.reject(this.#failure.error)
     this.#fetching ??= this.#refresh(place).finally(() => {

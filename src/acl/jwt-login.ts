@@ -87,7 +87,7 @@ async function verifyWith(
       const { payload } = await compactVerify(bearerToken, candidate.key, { algorithms: [algorithm] })
       return Buffer.from(payload).toString('utf8')
     } catch {
-      // Try the next key. If none verifies it, the token is rejected.
+      // Try the next key. If no key verifies the signature, the JWT is rejected.
     }
   }
   return undefined

@@ -30,7 +30,7 @@ const CONFIG_KEYS = [
   'ConsulNamespacePrefix',
   'ConsulNamespaceOverrides',
 ]
-/** Maximum length of a Kubernetes error message that is passed on. */
+/** Maximum length of a Kubernetes error message that is included in a login error. */
 const MAX_REASON_CHARACTERS = 300
 const COMPACT_JWT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/
 

@@ -27,7 +27,8 @@ export interface LoginTokenDependencies {
 /**
  * Builds the token for a login.
  *
- * @param meta - included in the token's description, by which the Kubernetes integration finds a pod's tokens
+ * @param meta - included in the token's description; the Kubernetes integration uses the description to find a pod's
+ *   tokens
  * @returns a global token if the method's TokenLocality is global, otherwise a local token
  * @throws HanseError LOGIN_INVALID
  */

@@ -2,14 +2,18 @@
  * Detects privilege escalation through policy removal: a token can gain permissions when it loses a policy that
  * restricts what its other policies grant.
  *
- * All names that match the same rules get the same decision. It is therefore enough to test two names per rule: the
- * rule's own name, and a longer name that starts with it and that no rule matches exactly.
+ * All resource names that match the same rules get the same decision, so it is enough to test two names per rule. The
+ * first is the name in the rule itself. The second is that name with a suffix appended, chosen so that no rule matches
+ * the result exactly.
  */
 import type { DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
 import { NAMED_RESOURCES, type PolicyRules, SCALAR_RESOURCES } from './rules.ts'
 
-/** A suffix that no rule's name has. */
+/**
+ * A suffix that never appears in a rule's resource name. It is appended to a name to build a test name that only prefix
+ * rules match.
+ */
 const PROBE_SUFFIX = '\0'
 
 /**

@@ -14,8 +14,8 @@ export interface LinkedObjects {
 }
 
 /**
- * A token's roles and deduplicated policies, including those of its roles and identities, not yet filtered by
- * datacenter.
+ * A token's roles and deduplicated policies. The policies include those granted through roles and identities, and are
+ * not yet filtered by datacenter.
  */
 export interface ExpandedToken {
   readonly policies: readonly ACLPolicy[]

@@ -28,7 +28,10 @@ export interface TableEntry {
 /** The exact and prefix rules of one resource type, merged and sorted for fast checks. */
 export class RuleTable {
   readonly #exact = new Map<string, AccessLevel>()
-  /** Sorted prefixes, their levels, and the index of each one's longest enclosing prefix (-1 for none). */
+  /**
+   * Parallel arrays: the sorted prefixes, the access level of each prefix, and the index of each prefix's longest
+   * enclosing prefix (-1 for none).
+   */
   readonly #prefixes: readonly string[]
   readonly #levels: readonly AccessLevel[]
   readonly #parents: readonly number[]
@@ -50,7 +53,7 @@ export class RuleTable {
     return this.#exact.get(name) ?? this.prefixLevel(name)
   }
 
-  /** Returns the level of the longest prefix of `name`. */
+  /** Returns the access level of the longest prefix rule that matches `name`. */
   prefixLevel(name: string): AccessLevel | undefined {
     let low = 0
     let high = this.#prefixes.length

@@ -1,7 +1,7 @@
 /**
  * Lookups of existing ACL objects, needed to validate a new or updated object.
  *
- * The caller backs them with its write transaction, so that validation and write are atomic.
+ * The caller implements the lookups on top of its write transaction, so that the validation and the write are atomic.
  */
 import type { HanseError } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLLink, ACLPolicy, ACLRole, ACLToken } from '#codec'

@@ -1,6 +1,7 @@
 /**
- * Decodes user-supplied files and standard input: UTF-8, or UTF-16 with a byte order mark as Windows saves it. Other
- * encodings are rejected, because a misread name would be stored as a different name.
+ * Decodes user-supplied files and standard input as UTF-8, or as UTF-16 with a byte order mark (as saved by Windows
+ * tools). Other encodings are rejected, because decoding them incorrectly would silently corrupt names that are then
+ * stored.
  */
 import { isUtf8 } from 'node:buffer'
 import { textError } from './hcl/hcl-errors.ts'

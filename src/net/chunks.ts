@@ -6,7 +6,10 @@
 /** Adjacent chunks are coalesced if their total size is at most this. */
 export const MAX_COALESCED_BYTES = 4096
 
-/** Appends `chunk`, copying only if both it and the last piece are small. */
+/**
+ * Appends `chunk` to `pieces`. If both `chunk` and the last piece are small, they are copied into one buffer. Otherwise
+ * nothing is copied.
+ */
 export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
   const last = pieces.at(-1)
   if (last && last.length + chunk.length <= MAX_COALESCED_BYTES)

@@ -1,10 +1,10 @@
 /**
  * Determines which CA signed a client certificate, on a port that trusts both the servers' CA and the mesh CA.
  *
- * Node verifies the certificate but does not report which root it chains to, so the issuer name is used. Mesh
- * certificates are signed by a mesh root or by an intermediate with an empty subject. Every other CA has a non-empty
- * subject (RFC 5280 §4.1.2.6), which must appear as the issuer of the certificates that it signs. An empty issuer
- * therefore always means the mesh CA.
+ * Node.js verifies the certificate but does not report which root the certificate chains to, so this module examines
+ * the issuer name instead. Mesh certificates are signed by a mesh root or by an intermediate with an empty subject.
+ * Every other CA has a non-empty subject (RFC 5280 §4.1.2.6), which must appear as the issuer of the certificates that
+ * it signs. An empty issuer therefore always means the mesh CA.
  */
 import { certificatesFromPem } from '#codec'
 

@@ -12,7 +12,10 @@ import { netError } from './errors.ts'
 /** Maximum size of a ClientHello, including record headers. Real ones are 0.3 to 2 KiB. */
 export const MAX_CLIENT_HELLO_BYTES = 16 * 1024
 
-/** A real ClientHello is usually one record, though some clients split it into a few. */
+/**
+ * Maximum number of TLS records in a ClientHello. A real ClientHello is usually one record, though some clients split
+ * it into a few.
+ */
 const MAX_RECORDS = 64
 const RECORD_HEADER_BYTES = 5
 const HANDSHAKE_HEADER_BYTES = 4

@@ -30,12 +30,17 @@ export interface DialOptions {
   readonly allowHalfOpen?: boolean
 }
 
-/** Options for an mTLS connection: the local identity, the SNI, and the name that the peer must prove. */
+/**
+ * Options for an mTLS connection: the local identity, the SNI, and the host name that the peer's certificate must
+ * match.
+ */
 export interface DialTlsOptions extends DialOptions {
   readonly identity: TlsIdentity
   /** The server name to send (SNI). */
   readonly servername: string
-  /** The name that the peer's certificate must cover. If undefined, any certificate signed by the CA is accepted. */
+  /**
+   * The host name that the peer's certificate must match. If undefined, any certificate signed by the CA is accepted.
+   */
   readonly verifyName: string | undefined
   /**
    * The ALPN protocol to offer. Undefined for local-datacenter connections, which send a protocol byte inside TLS
@@ -55,7 +60,9 @@ const UNKNOWN_CA_CODES = new Set([
   'CERT_SIGNATURE_FAILURE',
   'CERT_UNTRUSTED',
 ])
-/** TLS alerts that are unrelated to our certificate, mapped to the setting on which the two sides disagree. */
+/**
+ * Maps each TLS alert that is unrelated to our certificate to the TLS setting that differs between client and server.
+ */
 const MISMATCHED_SETTING_BY_ALERT = new Map([
   ['protocol version', 'TLS version ("tls_min_version")'],
   ['handshake failure', 'cipher suite ("tls_cipher_suites")'],
@@ -259,8 +266,8 @@ export function tlsRejection(error: unknown): string | undefined {
 }
 
 /**
- * The issuer of each connection's peer certificate, saved because the socket no longer has the certificate when the
- * error arrives.
+ * The issuer of each connection's peer certificate. The issuer is saved here because the socket no longer has the
+ * certificate by the time a TLS error is reported.
  */
 const issuers = new WeakMap<Socket, string>()
 

@@ -8,7 +8,7 @@
 import { errorTable } from '#base'
 
 interface Dial extends Record<string, string | number> {
-  /** "10.0.0.1:8443" */
+  /** The dialed address as host:port, such as "10.0.0.1:8443". */
   address: string
   /** The TLS server name (SNI), or "" if none. */
   servername: string

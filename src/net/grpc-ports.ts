@@ -7,7 +7,7 @@
  * No client can starve others:
  * - Connections that make no call are closed.
  * - Each client has a connection limit.
- * - At the call limit, the client with the most calls has its oldest call ended.
+ * - When the limit on concurrent calls is reached, the server ends the oldest call of the client with the most calls.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -115,7 +115,7 @@ export class GrpcPorts {
     return listeningAddress(server) ?? address
   }
 
-  /** Starts serving. Until then, connections are closed and clients retry. */
+  /** Starts serving calls. Before this method is called, incoming connections are closed and clients retry. */
   open(services: GrpcServices): void {
     this.#services = services
   }
@@ -207,7 +207,7 @@ export class GrpcPorts {
     })
   }
 
-  /** Counts a connection until it closes. @returns false if its client has too many */
+  /** Counts a connection until it closes. @returns false if the client already has too many connections */
   #admit(socket: Socket, client: string): boolean {
     const open = this.#connections.get(client) ?? 0
     const { connectionsPerClient } = this.#options
@@ -227,8 +227,7 @@ export class GrpcPorts {
   /**
    * Runs a call and counts it against the limit on concurrent calls.
    *
-   * @throws GrpcError if the limit is reached and this call would give its client at least as many calls as any other
-   *   client has
+   * @throws GrpcError if the limit is reached and, counting this call, no other client has more calls than this client
    */
   async *#runCall(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()

@@ -52,15 +52,15 @@ export class GrpcError extends Error {
 
 /** A call as passed to its handler. */
 export interface GrpcCall {
-  /** "/package.Service/Method" */
+  /** The method's path, such as "/package.Service/Method". */
   readonly path: string
   /** The request, still encoded; empty for a method that streams its requests. */
   readonly message: Buffer
   /** The encoded messages of a streamed request, as they arrive. */
   readonly messages: AsyncIterable<Buffer>
   /**
-   * Registers `check`, which is called with each message's length before the message is received. If it throws, the
-   * request stream ends.
+   * Registers `check`, which is called with each message's length before the message is received. If `check` throws,
+   * the request stream ends.
    */
   onMessageLength?(check: (bytes: number) => void): void
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
@@ -121,8 +121,8 @@ export interface GrpcServerOptions {
   /** The methods that stream their requests. */
   readonly streamed?: ReadonlySet<string>
   /**
-   * Drains the connection when aborted: the client receives GOAWAY, every call's signal is aborted with the same
-   * reason, and calls that still complete get their responses.
+   * Aborting this signal drains the connection: the client receives GOAWAY, and every call's signal is aborted with the
+   * same reason. Calls that complete despite the abort still get their responses.
    */
   readonly ending?: AbortSignal
 }
@@ -183,7 +183,7 @@ class GrpcConnection {
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     const path = headers[constants.HTTP2_HEADER_PATH]?.toString() ?? ''
     const controller = new AbortController()
-    // Every error is followed by 'close', which handles it.
+    // Ignore errors here: every error is followed by a 'close' event, whose listener cleans up.
     stream.on('error', () => {})
     stream.on('close', () => controller.abort(netError('RPC_CLIENT_GONE', { client: this.#options.remote.address })))
     const { ending } = this.#options
@@ -270,8 +270,8 @@ async function* only(message: Buffer): AsyncGenerator<Buffer> {
 }
 
 /**
- * Yields the messages of a streamed request. No variable retains a message while waiting for the next, which can take
- * hours.
+ * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
+ * message, because the wait can take hours.
  *
  * @throws GrpcError for a message that is too large, compressed or truncated
  */
@@ -328,8 +328,8 @@ function onlyMessage(bytes: Buffer): Buffer {
 }
 
 /**
- * Sends the next response, or finishes the call after the last. A separate function, so that the call does not retain
- * the response while it waits, possibly for hours.
+ * Sends the next response, or finishes the call if there are no more responses. This is a separate function so that a
+ * sent response can be garbage-collected while the call waits for the next response, which can take hours.
  *
  * @returns false if the call has finished or the client has disconnected
  */

@@ -15,7 +15,7 @@ export const MAX_HEADER_BYTES = 65_536
 
 /** A stream whose header has been read and whose body is still arriving. */
 export interface HeaderAndBody {
-  /** Raw msgpack. */
+  /** The header, as raw msgpack. */
   readonly header: Buffer
   /** The body, which exactly one consumer must read to the end. */
   readonly rest: AsyncIterable<Buffer>

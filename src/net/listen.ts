@@ -33,8 +33,8 @@ const NO_IPV6: ReadonlySet<string | undefined> = new Set(['EAFNOSUPPORT', 'EADDR
  */
 export async function listenOn(server: Server, options: ListenOptions): Promise<void> {
   const { host, backlog, isShared = false } = options
-  // SO_REUSEPORT would also share the port with another process of this user, so first check with an exclusive socket
-  // that the port is free.
+  // SO_REUSEPORT would also share the port with other processes of the same OS user, so first bind an exclusive socket
+  // to check that the port is free.
   const port = isShared ? await freePort(options) : options.port
   server.listen({ host, port, reusePort: isShared, ...(backlog === undefined ? {} : { backlog }) })
   try {
@@ -47,7 +47,7 @@ export async function listenOn(server: Server, options: ListenOptions): Promise<
   }
 }
 
-/** Verifies that nothing is listening on the port, and returns it. @throws LISTEN_IN_USE, LISTEN_FAILED */
+/** Verifies that nothing is listening on the port, and returns the port number. @throws LISTEN_IN_USE, LISTEN_FAILED */
 async function freePort(options: ListenOptions): Promise<number> {
   const probe = createServer()
   await listenOn(probe, { ...options, isShared: false })

@@ -23,8 +23,8 @@ export interface PendingConnectionsOptions {
 
 interface PendingConnection extends Pending {
   /**
-   * Cleared once the connection is established or closed, so that the large socket object can be freed. This entry
-   * itself may be garbage-collected long after its removal from a Set.
+   * The socket. The field is cleared once the connection is established or closed, so that the large socket object can
+   * be freed promptly. The PendingConnection itself may be garbage-collected only long after its removal from a Set.
    */
   socket: Socket | undefined
   readonly key: string
@@ -91,7 +91,10 @@ export class PendingConnections {
   }
 }
 
-/** Includes the local address, because a client can use one source port for connections to several of our ports. */
+/**
+ * Returns a key made of the socket's local and remote addresses. The local address is included because a client can use
+ * one source port for connections to several of our ports.
+ */
 function addressPairOf(socket: Socket): string {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`

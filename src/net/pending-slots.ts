@@ -1,10 +1,11 @@
 /**
  * The limiter for connections that have not yet completed their handshake or sent their first request.
  *
- * At the limit, a new connection is not refused. Instead, the limiter finds the address with the most pending
- * connections and closes its oldest connection. Clients that connect and send nothing therefore cannot lock others out,
- * even if all clients share one address, as they do behind a gateway. New connections may exceed the limit for a short
- * grace period, to absorb a burst of thousands such as after a restart.
+ * At the limit, a new connection is not refused. Instead, the limiter finds the source address with the most pending
+ * connections and closes the oldest connection from that address. Clients that connect and send nothing therefore
+ * cannot lock others out, even if all clients share one address, as they do behind a gateway. New connections may
+ * exceed the limit for a short grace period, so that a burst of thousands of connections, such as after a restart, is
+ * absorbed.
  */
 import { FairSlots } from '#base'
 
@@ -34,7 +35,10 @@ export class PendingSlots<T extends Pending> {
     return this.#slots.taken
   }
 
-  /** @returns the connection evicted to make room for this one, which the caller must close */
+  /**
+   * Adds a pending connection. @returns the connection that was evicted to make room, if any; the caller must close the
+   * evicted connection
+   */
   take(connection: T): T | undefined {
     return this.#slots.take(connection.network, connection) ?? this.#evictOverdue(connection.sinceMs)
   }
@@ -43,7 +47,10 @@ export class PendingSlots<T extends Pending> {
     this.#slots.leave(connection.network, connection)
   }
 
-  /** Above the limit, evicts the next candidate unless it is within the grace period. */
+  /**
+   * If the limit is exceeded, evicts the next candidate connection, unless that connection is still within its grace
+   * period.
+   */
   #evictOverdue(nowMs: number): T | undefined {
     const next = this.#slots.taken > this.#limit ? this.#slots.next : undefined
     if (next === undefined || nowMs - next.sinceMs < GRACE_PERIOD_MS) return undefined

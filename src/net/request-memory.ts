@@ -10,7 +10,10 @@ export const MAX_REQUEST_MEMORY_BYTES = 128 * 1024 * 1024
 
 /** A connection or stream whose request bytes are counted. */
 export interface RequestHolder {
-  /** Closes the connection or stream. Called when the budget is exceeded and this one uses the most memory. */
+  /**
+   * Closes the connection or stream. Called when the budget is exceeded and this connection or stream uses the most
+   * memory.
+   */
   evict(error: HanseError): void
 }
 

@@ -1,5 +1,6 @@
 /**
- * One pooled connection to a server, from the dial onwards, with its active call count and idle streams.
+ * One pooled connection to a server, including a connection that is still being dialed. Tracks the connection's active
+ * calls and idle streams.
  */
 import { netError } from './errors.ts'
 import type { RpcCaller } from './rpc-caller.ts'

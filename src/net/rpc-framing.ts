@@ -184,7 +184,7 @@ export interface RequestHeader {
 
 /** A response header, which echoes the request header. */
 export interface ResponseHeader extends RequestHeader {
-  /** "" for success. */
+  /** The error message, or an empty string on success. */
   readonly error: string
 }
 

@@ -1,9 +1,9 @@
 /**
  * The RPC connection pool: yamux sessions to other servers, with reuse of idle streams.
  *
- * A target starts with one connection and gets another when the existing ones reach their call limit. The last
- * connection is reserved for this server's internal calls, so that pings, refreshes of cached ACL tokens and
- * replication succeed regardless of client load.
+ * The pool starts with one connection per target server, and opens another when the existing connections reach their
+ * call limit. The last connection to each target is reserved for this server's internal calls, so that pings, refreshes
+ * of cached ACL tokens and replication succeed regardless of client load.
  *
  * Everything is bounded: connections, calls and idle streams per connection, dial time and call time. At the connection
  * limit, the least recently used idle connection is evicted. A cancelled call resets its stream. A session that is dead
@@ -20,7 +20,10 @@ import { RpcConnection as Connection } from './rpc-connection.ts'
 import { YamuxSession } from './yamux-session.ts'
 import { MAX_STREAMS } from './yamux-state.ts'
 
-/** The ALPN protocol of pooled connections. Without ALPN, the dialer writes byte 4 instead. */
+/**
+ * The ALPN protocol of pooled connections. Without ALPN, the dialer selects the protocol by writing the protocol byte
+ * 4.
+ */
 export const RPC_MULTI_ALPN = 'consul/rpc-multi'
 
 /** A server to call. */
@@ -164,13 +167,14 @@ export class RpcConnectionPool {
     } finally {
       connection.calls--
       connection.lastUsedMs = this.#clock.nowMs()
-      // Clean up a dial that no call is waiting for, or a session that has been replaced. Either would otherwise leak.
+      // Clean up a dial that no call is waiting for, or a session that has been replaced. Otherwise the connection
+      // would leak.
       if (connection.calls === 0 && connection.session === undefined) this.#forget(connection)
       if (connection.calls === 0 && this.#connections.get(connection.key) !== connection) connection.close()
     }
   }
 
-  /** Returns the first connection to a target with spare capacity, or a new one. */
+  /** Returns the target's first connection that is below its call limit, or opens a new connection. */
   #connectionFor({ target, own = false }: PoolCall, label: string): Connection {
     if (this.#closed) throw netError('RPC_POOL_CLOSED', { target: label })
     const { connectionsPerTarget, callsPerConnection } = this.#limits

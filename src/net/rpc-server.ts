@@ -24,11 +24,11 @@ import {
 } from './rpc-framing.ts'
 
 /**
- * Maximum pipelined bytes buffered while a call runs. Above it, the stream is paused until the call finishes
+ * Maximum pipelined bytes buffered while a call runs. Above this limit, the stream is paused until the call finishes
  * (backpressure).
  */
 export const MAX_PIPELINED_BYTES = 256 * 1024
-/** Smaller requests are not counted against the memory budget. */
+/** Requests smaller than this size are not counted against the memory budget. */
 const MIN_BUDGETED_REQUEST_BYTES = 4096
 /** The body of an error response, which the client reads and discards. */
 const EMPTY_MAP = Buffer.from([0x80])
@@ -57,10 +57,12 @@ export type RpcHandler = (call: RpcCall) => Promise<Buffer>
 /** The client's address, and the log and request memory budget that all of a server's streams share. */
 export interface RpcServerOptions {
   readonly remote: RpcRemote
-  /** Shared by all streams of a server, because unauthenticated clients can trigger log messages. */
+  /**
+   * The rate-limited log. All streams of a server share it, because unauthenticated clients can trigger log messages.
+   */
   readonly log?: LimitedLog
   readonly maxBodyBytes?: number
-  /** Shared by all streams of a server. */
+  /** The memory budget for requests, shared by all streams of a server. */
   readonly memory?: RequestMemory
 }
 
@@ -148,7 +150,10 @@ class RpcStreamServer implements RequestHolder {
     else this.#stream.resume()
   }
 
-  /** Rejects an unreadable message, with an error response if its header is available, and closes the stream. */
+  /**
+   * Rejects an unreadable message and closes the stream. If the message's header was received, an error response is
+   * sent first.
+   */
   async #reject(error: unknown): Promise<void> {
     this.#log.warn('message', 'rpc message rejected', { from: this.#remote.address, error: messageOf(error) })
     const header = this.#reader.pendingHeader

@@ -13,20 +13,26 @@ export interface ConnectionInfo {
   readonly remote: RpcRemote
   readonly tls: boolean
   readonly alpn: string | undefined
-  /** The DNS names in the client's certificate. Empty unless our CA signed it. */
+  /** The DNS SANs of the client's certificate. Empty unless our CA signed the certificate. */
   readonly peerNames: readonly string[]
-  /** The URIs in the client's certificate. Empty unless our CA signed it. */
+  /** The URI SANs of the client's certificate. Empty unless our CA signed the certificate. */
   readonly peerUris: readonly string[]
   /**
-   * Whether the certificate was signed by the client agents' CA. If so, the remote end is not a server, whatever names
-   * the certificate has.
+   * Whether the certificate was signed by the client agents' CA. If so, the peer is not a server, regardless of the
+   * certificate's SANs.
    */
   readonly clientAgent: boolean
-  /** Identifies the client for connection limits: by its certificate if our CA signed it, otherwise by its address. */
+  /**
+   * Identifies the client for connection limits. A client with a certificate from our CA is identified by that
+   * certificate, and any other client by its address.
+   */
   readonly client: string
 }
 
-/** One handler per protocol. Each receives a stream that it must close. A protocol without a handler is refused. */
+/**
+ * One handler per protocol. Each handler receives a stream and is responsible for closing the stream. A protocol
+ * without a handler is refused.
+ */
 export interface ServerPortHandlers {
   /** Handles sequential calls on one stream of a multiplexed connection, or on a whole connection. */
   rpc(stream: Duplex, info: ConnectionInfo): void
@@ -40,7 +46,7 @@ export interface ServerPortHandlers {
 export interface ClientAgents {
   /** Returns the PEM roots of the CA that signs client agent certificates. Called for every TLS connection. */
   readonly caPem: () => string
-  /** Whether a client agent may connect, given the URIs in its verified certificate. */
+  /** Whether a client agent may connect, given the URI SANs of its verified certificate. */
   readonly admits: (uris: readonly string[]) => boolean
   /** Serves an agent that has no certificate yet. The stream is closed after a fixed timeout, even if it is active. */
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
@@ -49,14 +55,14 @@ export interface ClientAgents {
 /** Connection limits of the port, by connection state. */
 export interface ServerPortLimits {
   /**
-   * Maximum established connections, meaning those that have selected a protocol. Above this limit, the client with the
-   * most connections has its oldest connection closed.
+   * Maximum established connections, meaning connections that have selected a protocol. Above this limit, the server
+   * closes the oldest connection of the client with the most connections.
    */
   readonly connections: number
   /**
-   * Maximum established connections per client, or 0 for no limit. A client is identified by its certificate if our CA
-   * signed it, and otherwise by its address. Certificates are preferred because many clients can share one gateway's
-   * address.
+   * Maximum established connections per client, or 0 for no limit. A client with a certificate from our CA is
+   * identified by that certificate, and any other client by its address. Certificates are preferred because many
+   * clients can share one gateway's address.
    */
   readonly connectionsPerClient: number
   /** Maximum connections that have not yet selected a protocol. */
@@ -83,12 +89,15 @@ export interface ServerPortOptions {
   readonly port: number
   /** The setting that configures the port, for error messages. */
   readonly setting?: string
-  /** Called for every TLS connection, so that a reload needs no restart. Undefined disables TLS. */
+  /**
+   * Returns the TLS identity, or undefined to disable TLS. Called for every TLS connection, so that reloaded
+   * certificates take effect without a restart.
+   */
   readonly identity: () => TlsIdentity | undefined
   /** Whether to refuse every connection that is not mTLS. Also called for every connection. */
   readonly verifyIncoming: () => boolean
   /**
-   * Whether a client whose certificate has these names may use native TLS (TLS without a leading protocol byte), as
+   * Whether a client whose certificate has these DNS SANs may use native TLS (TLS without a leading protocol byte), as
    * servers of other datacenters do. By default, any certificate from our CA is accepted.
    */
   readonly admits?: (peerNames: readonly string[]) => boolean

@@ -154,8 +154,8 @@ export class ServerPort {
   }
 
   /**
-   * The number of connections on which calls may still arrive after `goAway()`, because the peer has not acknowledged
-   * it.
+   * The number of connections whose peer has not yet acknowledged the GoAway frame sent by `goAway()`. Calls may still
+   * arrive on these connections.
    */
   get unacknowledgedCount(): number {
     return this.#pending.count + this.#unacknowledged.size
@@ -187,7 +187,7 @@ export class ServerPort {
     this.#firstByte(socket, (byte) => this.#onFirstByte(socket, byte))
   }
 
-  /** Counts an established connection until it closes. @returns false if its client has too many */
+  /** Counts an established connection until it closes. @returns false if the client already has too many connections */
   #admit(stream: Socket, { client }: ConnectionInfo): boolean {
     this.#pending.markEstablished(stream)
     const { connectionsPerClient } = this.#limits

@@ -62,9 +62,9 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
 }
 
 /**
- * Secure context options for a server that requests client certificates. Session resumption is disabled: each resumed
- * session yields a new ticket, so Node would keep accepting the first handshake's certificate long after the
- * certificate has expired.
+ * Secure context options for a server that requests client certificates. Session resumption is disabled, because each
+ * resumed session yields a new ticket. By resuming repeatedly, a client could keep using the certificate from its first
+ * handshake long after that certificate has expired.
  */
 export function clientAuthContextOf(identity: TlsIdentity): SecureContextOptions {
   return { ...secureContextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET }

@@ -11,7 +11,9 @@ import type { HostPort } from '#base'
 /** The datagram to send, and how to wait for its response. */
 export interface UdpRequestOptions {
   readonly bytes: Uint8Array
-  /** Whether a received datagram is the response. By default any datagram is. */
+  /**
+   * Whether a received datagram is the response. By default, the first datagram received is treated as the response.
+   */
   readonly isResponse?: (received: Buffer) => boolean
   /** Cancels the wait. */
   readonly signal: AbortSignal
@@ -39,7 +41,7 @@ export async function udpRequest({ host, port }: HostPort, options: UdpRequestOp
     else if (!isOver) socket.send(bytes, fail)
   }
   signal.addEventListener('abort', giveUp)
-  // Never removed, because an ICMP error can arrive after the response.
+  // This listener is never removed, because an ICMP error can arrive after the response.
   socket.on('error', fail)
   socket.on('message', (received) => {
     if (isResponse(received)) resolve(received)

@@ -1,7 +1,8 @@
 /**
  * Listens on Unix sockets. The socket file is recreated at each start with the configured owner and mode.
  *
- * A socket that accepts connections is in use, and a file that is not a socket is never removed.
+ * An existing file is removed only if it is a stale socket. A socket that still accepts connections, or a file that is
+ * not a socket, is never removed.
  */
 
 import { once } from 'node:events'

@@ -21,7 +21,7 @@ export const GO_AWAY = { normal: 0, protocolError: 1, internalError: 2 } as cons
 export interface FrameHeader {
   readonly type: FrameType
   readonly flags: number
-  /** 0 for ping and go away. */
+  /** The stream ID, which is 0 in ping and GoAway frames. */
   readonly stream: number
   /**
    * Depends on the frame type: the payload size (data), the window increment (window update), an opaque value (ping),

@@ -3,7 +3,7 @@
  * each stream as a Duplex.
  *
  * The send buffer is bounded. When the connection does not drain, writers wait (backpressure) and only control frames
- * (window updates, pongs) are still sent, up to a limit at which the session is closed.
+ * (window updates, pongs) are still sent. If the queued control frames exceed a limit, the session is closed.
  *
  * Source: docs/protocol/rpc.md §3.
  */
@@ -66,7 +66,10 @@ interface WaitingWrite {
   readonly bytes: Buffer
 }
 
-/** One end of a yamux session, which multiplexes streams over one connection and closes with it. */
+/**
+ * One end of a yamux session, which multiplexes streams over one connection. The session closes when the connection
+ * closes.
+ */
 export class YamuxSession implements RequestHolder {
   readonly clock: Clock
   readonly #connection: Duplex
@@ -122,7 +125,7 @@ export class YamuxSession implements RequestHolder {
   }
 
   /**
-   * Opens a stream, waiting first if too many opens are unacknowledged.
+   * Opens a stream. Waits first if too many earlier streams still await an acknowledgement from the peer.
    *
    * @throws YAMUX_SHUTDOWN, YAMUX_GO_AWAY, YAMUX_STREAMS, or the signal's abort reason
    */
@@ -161,8 +164,8 @@ export class YamuxSession implements RequestHolder {
   }
 
   /**
-   * Sends GoAway like `goAway()`, and resolves when the peer has acknowledged it and all of the peer's earlier frames
-   * have arrived, or when the session closes. Call it only once.
+   * Sends GoAway like `goAway()`. Resolves when the peer has acknowledged the GoAway and all of the peer's earlier
+   * frames have arrived, or when the session closes. Call this method only once.
    */
   confirmGoAway(): Promise<void> {
     if (this.#closed) return Promise.resolve()
@@ -293,7 +296,10 @@ export class YamuxSession implements RequestHolder {
     stream?.destroy(error)
   }
 
-  /** The whole write fitted in the window. The writer continues once the connection has drained too. */
+  /**
+   * Called when a stream's whole write has fitted in the send window. The writer resumes once the connection has also
+   * drained.
+   */
   #onWritten(id: number): void {
     if (!this.#connection.writableNeedDrain) this.#settleWrite(id, null)
   }

@@ -65,7 +65,7 @@ export type YamuxInput =
   | { readonly type: 'end'; readonly stream: number }
   | { readonly type: 'reset'; readonly stream: number }
   | { readonly type: 'goAway' }
-  /** Sends GoAway, followed by a ping to confirm its receipt. */
+  /** Sends GoAway, followed by a ping whose pong confirms that the peer received the GoAway. */
   | { readonly type: 'confirmGoAway' }
   | { readonly type: 'keepAlive' }
 
@@ -75,11 +75,14 @@ export type YamuxEffect =
   | { readonly type: 'opened'; readonly stream: number }
   | { readonly type: 'openRefused'; readonly error: HanseError }
   | { readonly type: 'accepted'; readonly stream: number }
-  /** A stream open was acknowledged, so another may be started. */
+  /** The peer acknowledged a newly opened stream, so another stream may be opened. */
   | { readonly type: 'acknowledged'; readonly stream: number }
   | { readonly type: 'data'; readonly stream: number; readonly bytes: Buffer }
   | { readonly type: 'remoteEnd'; readonly stream: number }
-  /** `refused` means that the stream was reset before it was acknowledged, so the peer processed none of it. */
+  /**
+   * `refused` means that the peer reset the stream before acknowledging it, so the peer processed none of the stream's
+   * data.
+   */
   | { readonly type: 'remoteReset'; readonly stream: number; readonly refused: boolean }
   /** The last write has been sent in full. */
   | { readonly type: 'written'; readonly stream: number }

@@ -1,6 +1,6 @@
 /**
- * Streams and verifies a snapshot archive. It is valid only if all three files are present, complete and in order, with
- * matching checksums and no trailing data.
+ * Streams and verifies a snapshot archive. An archive is valid only if meta.json, state.bin and SHA256SUMS are all
+ * present, complete and in order, with matching checksums and no trailing data.
  */
 import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
@@ -21,7 +21,7 @@ const MAX_END_BYTES = 20 * BLOCK_BYTES
 
 /** Receives an archive's contents as they are read, before the archive has been verified. */
 export interface ArchiveSink {
-  /** Called first. An exception aborts the read. */
+  /** Called with the snapshot's metadata, before any call to `onState`. An exception aborts the read. */
   onMeta?(meta: SnapshotMeta): void
   /** Called with each chunk of state bytes and the records that the chunk completes. */
   onState?(bytes: Buffer, records: readonly SnapshotRecord[]): Promise<void> | void

@@ -18,11 +18,14 @@ export function formatSha256Sums(metaSum: string, stateSum: string): string {
   return `${metaSum}  ${META_FILE}\n${stateSum}  ${STATE_FILE}\n`
 }
 
-/** A snapshot's encoded records and their checksum, which must be known before they are written. */
+/**
+ * A snapshot's encoded records and their checksum. The checksum must be known before the records are written to the
+ * archive.
+ */
 export interface ArchiveState {
   /** Yields the encoded records. Their total size must match the metadata. */
   readonly chunks: () => AsyncIterable<Buffer>
-  /** Their SHA-256 checksum, in hex. */
+  /** The SHA-256 checksum of the encoded records, in hex. */
   readonly sum: string
 }
 

@@ -82,7 +82,7 @@ function fieldsOf(bytes: Buffer): Readonly<Record<string, unknown>> {
     const value: unknown = JSON.parse(bytes.toString('utf8'))
     if (typeof value === 'object' && value !== null) return Object.fromEntries(Object.entries(value))
   } catch {
-    // Rejected below, like JSON that is not an object.
+    // Invalid JSON is rejected below, with the same error as JSON that is not an object.
   }
   throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'meta.json is not a JSON object' })
 }

@@ -19,7 +19,7 @@ export function recordBytes({ key, value }: SnapshotRecord): number {
   return FRAME_BYTES + Buffer.byteLength(key) + value.byteLength
 }
 
-/** Encodes records in the state.bin format. They must be in key order, or readers reject them. */
+/** Encodes records in the state.bin format. The records must be in key order, or readers reject the file. */
 export function encodeRecords(records: readonly SnapshotRecord[]): Buffer {
   const bytes = Buffer.allocUnsafe(records.reduce((sum, record) => sum + recordBytes(record), 0))
   let at = 0

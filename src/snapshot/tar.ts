@@ -60,7 +60,7 @@ export function tarHeader(name: string, size: number, mtimeS: number): Buffer {
 
 /** A file to add to an archive. */
 export interface TarFile {
-  /** At most 100 bytes, in ASCII. */
+  /** The file name, in ASCII and at most 100 bytes long. */
   readonly name: string
   readonly size: number
   /** Yields exactly `size` bytes. */

@@ -27,7 +27,7 @@ interface Source {
   see(topic: Topic): void
 }
 
-/** Lists are sorted by accessor ID. */
+/** Reads ACL tokens. Lists are sorted by accessor ID. */
 export interface AclTokensReader {
   get(accessor: string): ACLToken | undefined
   bySecret(secret: string): ACLToken | undefined
@@ -37,14 +37,14 @@ export interface AclTokensReader {
   ofAuthMethod(name: string): readonly ACLToken[]
 }
 
-/** Lists are sorted by ID. Names are case-insensitive. */
+/** Reads ACL policies. Lists are sorted by ID, and names are case-insensitive. */
 export interface AclPoliciesReader {
   get(id: string): ACLPolicy | undefined
   byName(name: string): ACLPolicy | undefined
   all(): readonly ACLPolicy[]
 }
 
-/** Names are case-insensitive. */
+/** Reads ACL roles. Names are case-insensitive. */
 export interface AclRolesReader {
   get(id: string): ACLRole | undefined
   byName(name: string): ACLRole | undefined
@@ -73,18 +73,18 @@ export interface AclReads {
   readonly aclRoles: AclRolesReader
   readonly aclAuthMethods: AclAuthMethodsReader
   readonly aclBindingRules: AclBindingRulesReader
-  /** Returns the index of the last bootstrap, or undefined before the first. */
+  /** Returns the index of the last ACL bootstrap, or undefined if ACLs have never been bootstrapped. */
   aclBootstrapIndex(): number | undefined
 }
 
-/** Puts and deletes return whether anything changed. */
+/** Write accessors for the ACL tables. Puts and deletes return whether anything changed. */
 export interface AclWrites {
   putAclToken(token: ACLToken): boolean
   /** Prevents two servers from concurrently giving the same secret to two tokens. Call it before putting the token. */
   claimAclSecret(secret: string): void
   /**
-   * Makes the commit fail if another server has written a local token since the read. Effective only while a rebuilt
-   * primary datacenter awaits operator confirmation.
+   * Makes the commit fail if another server has written a local token since this transaction read the tokens. Has an
+   * effect only while a rebuilt primary datacenter awaits operator confirmation.
    */
   relyOnLocalTokens(): void
   deleteAclToken(accessor: string): boolean
@@ -93,7 +93,7 @@ export interface AclWrites {
   putAclRole(role: ACLRole): boolean
   deleteAclRole(id: string): boolean
   putAclAuthMethod(method: ACLAuthMethod): boolean
-  /** Also deletes the method's binding rules, in several transactions if necessary. */
+  /** Deletes an auth method and its binding rules, in several transactions if necessary. */
   deleteAclAuthMethod(name: string): boolean
   putAclBindingRule(rule: ACLBindingRule): boolean
   deleteAclBindingRule(id: string): boolean
@@ -125,9 +125,9 @@ export function aclReads(source: Source): AclReads {
     return found && one(table, found.key)
   }
   /**
-   * While a replicated policy or role is replacing a local one, a secondary datacenter briefly has two objects with the
-   * same name. Return the newer object, which will remain. A token linked to the older object would lose that object's
-   * deny rules when it is deleted.
+   * Looks up a policy or role by name. While a replicated object is replacing a local object, a secondary datacenter
+   * briefly has two objects with the same name. This function returns the newer object, because the older object is
+   * about to be deleted, and a token linked to it would lose its deny rules.
    */
   const latestNamed = <T extends { readonly CreateIndex: number }>(table: Table<T>, name: string): T | undefined => {
     source.see(table.bucketTopic('name', foldCase(name)))
@@ -174,8 +174,8 @@ export function aclReads(source: Source): AclReads {
 }
 
 /**
- * Guard key for an auth method's binding rules. It prevents a rule from being added while the method is deleted,
- * because such a rule would apply to the next method with that name.
+ * Guard key for an auth method's binding rules. It prevents a rule from being added while the auth method is being
+ * deleted. Such a rule would be orphaned, and would apply to any auth method that is later created with the same name.
  */
 const rulesGuard = (method: string): string => `binding-rules:${method}`
 
@@ -186,7 +186,9 @@ const rulesGuard = (method: string): string => `binding-rules:${method}`
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 
 export function aclWrites(plan: WritePlan): AclWrites {
-  /** Prevents two servers from concurrently giving the same name to two objects. */
+  /**
+   * Puts an object with a unique name, and prevents two servers from concurrently giving the same name to two objects.
+   */
   const putNamed = <T extends { readonly Name: string }>(table: Table<T>, key: string, record: T): boolean => {
     const old = table.get(key)?.value.Name
     if (old === undefined || foldCase(old) !== foldCase(record.Name)) {

@@ -20,7 +20,10 @@ type Links = ACLToken['Policies']
 
 const linked = (links: Links): readonly string[] => [...new Set(links?.map(({ ID }) => foldCase(ID)))]
 
-/** Copies the hash, because the decoded view would keep the whole source message in memory. */
+/**
+ * Copies a record's `Hash`, because the decoded hash is a view into the source message and would keep that whole
+ * message in memory.
+ */
 function copyHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
   return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
 }

@@ -13,7 +13,7 @@ export interface CAReads {
   caAuthority(): StoredSigningCa | undefined
 }
 
-/** Puts return whether anything changed. */
+/** Write accessors for the CA records. Puts return whether anything changed. */
 export interface CAWrites {
   putCaRoots(roots: StoredRoots): boolean
   putCaAuthority(authority: StoredSigningCa): boolean

@@ -42,7 +42,7 @@ export interface NodesReader {
   all(): readonly Node[]
 }
 
-/** Lists are sorted by node, then by service ID. */
+/** Reads service instances. Lists are sorted by node, then by service ID. */
 export interface ServicesReader {
   ofNode(node: string): readonly NodeService[]
   get(node: string, id: string): NodeService | undefined
@@ -58,9 +58,9 @@ export interface ServicesReader {
    */
   records(): readonly NodeService[]
   /**
-   * Returns only proxies, gateways and Connect-native instances, and watches fire only when these change. Do not return
-   * this read's index to clients, because it could decrease: servers running earlier Hanse versions write no tombstone
-   * when an instance drops out of this set.
+   * Returns only proxies, gateways and Connect-native instances. Watches fire only when such an instance changes. Do
+   * not return this read's index to clients, because the index could decrease: servers running earlier Hanse versions
+   * write no tombstone when an instance drops out of this set.
    */
   ofMesh(): readonly NodeService[]
   /**
@@ -70,7 +70,7 @@ export interface ServicesReader {
   names(): ReadonlyMap<string, readonly string[]>
 }
 
-/** Lists are sorted by node, then by check ID. */
+/** Reads health checks. Lists are sorted by node, then by check ID. */
 export interface ChecksReader {
   get(node: string, checkId: string): HealthCheck | undefined
   ofNode(node: string): readonly HealthCheck[]
@@ -86,7 +86,7 @@ export interface CoordinatesReader {
   ofNode(node: string): readonly NodeCoordinate[]
 }
 
-/** Names are case-insensitive. */
+/** Reads the virtual IPs of services. Service names are case-insensitive. */
 export interface VirtualIpsReader {
   get(service: string): ServiceVirtualIp | undefined
   /** Sorted by name. */
@@ -316,8 +316,8 @@ const nodeIdGuard = (id: string): string => `node-id:${id}`
 
 /**
  * Writes a node's guard key when a record is added to the node, so that a concurrent deletion of the node conflicts.
- * This is skipped if the same write creates the node. In that case a deleting transaction already conflicts, because it
- * has read the node or one of the node's records.
+ * The guard key is not written if the same write also creates the node. In that case a concurrent deletion conflicts
+ * anyway, because the deleting transaction has read the node or one of the node's records.
  */
 function addToNode(plan: WritePlan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))

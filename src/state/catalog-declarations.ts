@@ -59,8 +59,8 @@ export const servicesTable: TableDeclaration<NodeService> = {
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },
-    // This index puts all mesh instances under a single value. It shares the table's tombstone slot, which every
-    // deletion writes anyway.
+    // This secondary index lists all mesh instances under a single value. The index shares the table's tombstone slot,
+    // which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstPart(key)}`],

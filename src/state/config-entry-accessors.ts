@@ -7,7 +7,7 @@ import { serializeTableWrites, type WritePlan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
-/** Names are case-insensitive. Lists are sorted by kind, then by name. */
+/** Reads config entries. Names are case-insensitive, and lists are sorted by kind, then by name. */
 export interface ConfigEntriesReader {
   get<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined
   ofKind<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[]

@@ -7,7 +7,10 @@ import { configEntryShape } from './config-entry-record.ts'
 import { joinKey, rawKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-/** Entry names are service names, which are case-insensitive. */
+/**
+ * Returns the record key of a config entry. The name is case-folded, because entry names are service names, which are
+ * case-insensitive.
+ */
 export const configEntryKey = (kind: string, name: string): string => joinKey('config-entries', kind, foldCase(name))
 
 export const configEntriesTable: TableDeclaration<ConfigEntry> = {

@@ -34,7 +34,10 @@ const MAX_LOADS = 8
 const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
 
-/** Options of the follower. The follower never returns an index below `indexFloor`. */
+/**
+ * Options of StoreFollower, which keeps the in-memory tables in sync with the store. `indexFloor` is the lowest index
+ * that StoreFollower may return.
+ */
 export interface StoreFollowerOptions {
   readonly engine: Engine
   readonly clock: Clock
@@ -43,7 +46,7 @@ export interface StoreFollowerOptions {
   readonly indexFloor: number
 }
 
-/** The stored header and its mod revision, which is 0 if it has never been written. */
+/** The stored header record and its mod revision. The revision is 0 if the header has never been written. */
 interface StoredHeader extends Header {
   readonly revision: number
 }
@@ -97,7 +100,7 @@ export class StoreFollower {
 
   /** Records this release's schema version in the store. */
   async raiseSchema(): Promise<void> {
-    // Another server may have done it already.
+    // Another server may have raised the schema version already.
     if (this.schema >= STATE_SCHEMA_VERSION) return
     await this.#options.engine.raiseVersion()
     await this.#writeHeader({ ...this.#header, schema: STATE_SCHEMA_VERSION })
@@ -166,7 +169,7 @@ export class StoreFollower {
     let base = this.#tables.base
     for (let loads = 1; loads <= MAX_LOADS; loads++) {
       const found = await this.#loadOnce(base).catch((error: unknown) => {
-        // The revision being read was compacted, so retry at a newer one.
+        // The revision being read was compacted, so retry the load at a newer revision.
         if (loads < MAX_LOADS && storeError.is(error, 'STORE_HISTORY_GONE')) return undefined
         throw error
       })
@@ -202,7 +205,10 @@ export class StoreFollower {
     return { ...loaded, tables, header, old }
   }
 
-  /** Rewrites old records. If another server wins the race, the next load finds whatever remains. */
+  /**
+   * Rewrites records that have an earlier schema. If another server rewrites some of them first, the next load finds
+   * the records that still need migration.
+   */
   async #migrate({ steps, renamed }: MigrationPlan, header: StoredHeader): Promise<void> {
     const { engine, log } = this.#options
     log.info('migrating records written by an earlier release', { records: steps.length, schema: STATE_SCHEMA_VERSION })
@@ -283,7 +289,7 @@ export class StoreFollower {
     for (const { revision, resolve } of waiters) if (revision <= this.#revision) resolve()
   }
 
-  /** Waits until a revision is applied here. @throws STATE_STREAM_LOST, STATE_CLOSED */
+  /** Waits until a revision has been applied to the in-memory tables. @throws STATE_STREAM_LOST, STATE_CLOSED */
   applied(revision: number): Promise<void> {
     if (revision <= this.#revision) return Promise.resolve()
     if (this.#closed) return Promise.reject(stateError('STATE_CLOSED', {}))

@@ -20,12 +20,15 @@ export function joinKey(table: string, ...parts: readonly string[]): string {
 /** Joins parts without validation. For parts that are already valid or are only used in comparisons. */
 export function rawKey(first = '', ...others: readonly string[]): string {
   let key = first
-  // Much faster than join(), which matters because every record lookup builds a key.
+  // Concatenation is much faster than join(), which matters because every record lookup builds a key.
   for (const part of others) key += SEPARATOR + part
   return key
 }
 
-/** Returns the part before the first NUL, which is the node of a service, check or coordinate. */
+/**
+ * Returns the part of a key before the first NUL. In the key of a service, check or coordinate, that part is the node
+ * name.
+ */
 export function firstPart(key: string): string {
   const end = key.indexOf(SEPARATOR)
   return end === -1 ? key : key.slice(0, end)
@@ -42,7 +45,10 @@ export function copySuffix(text: string, start: number): string {
 const SURROGATE_OR_ABOVE = /[\ud800-\uffff]/
 const SURROGATES_END = 0xe000
 
-/** Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. Prefixes remain prefixes. */
+/**
+ * Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. If one key is a prefix of another, the
+ * same is true of their sort keys.
+ */
 export function sortKeyOf(key: string): string {
   if (!SURROGATE_OR_ABOVE.test(key)) return key
   return key.replace(/[\ud800-\uffff]/g, (unit) => {

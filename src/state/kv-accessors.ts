@@ -12,12 +12,12 @@ import type { ReadSource } from './tables.ts'
  */
 export interface KvReader {
   get(key: string): DirEntry | undefined
-  /** Sorted by the bytes of the keys. */
+  /** Returns the entries under a prefix, sorted by key in byte order. */
   list(prefix: string): readonly DirEntry[]
   keys(prefix: string): readonly string[]
   /** The total number of keys. */
   count(): number
-  /** Makes the watch fire on every change to any key. */
+  /** Makes the current read's watch fire whenever any KV key changes. */
   dependOnAll(): void
 }
 

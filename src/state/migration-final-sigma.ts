@@ -2,13 +2,13 @@
  * Migration to schema 2, which folds σ and ς to one letter in node and service names: "Νίκος" is stored under "νίκοσ"
  * instead of "νίκος".
  *
- * If two names collide, the record already under the new key keeps its name and the other gets a numeric suffix, so
- * nothing is lost. A node's own record is rewritten last, so that the node gets the same suffix if the migration is
+ * If two names collide, the record already under the new key keeps its name and the other record gets a numeric suffix,
+ * so nothing is lost. A node's own record is rewritten last, so that the node gets the same suffix if the migration is
  * interrupted and rerun.
  *
- * A service-intentions entry with a suffixed name applies to no service, so its restrictions would be lost. The entry
- * that keeps the name is therefore first restricted to what both entries allowed, and its original version is saved
- * under a suffixed name.
+ * A service-intentions entry that is renamed with a suffix no longer matches any service, so its restrictions would be
+ * lost. The entry that keeps its name is therefore first restricted to the sources that both entries allowed. An
+ * unmodified copy of that entry is saved under a suffixed name.
  */
 import { foldCase } from '#base'
 import { configEntryName, ServiceIntentions } from '#codec'
@@ -43,7 +43,10 @@ function parseKey(key: string): KeyParts | undefined {
 }
 
 const isNode = ({ table }: KeyParts) => table === nodesTable.name
-/** A unique ID for an owner, because a node and a config entry can have the same name. */
+/**
+ * Returns a unique ID for the node or config entry that a key belongs to. The name alone is not unique, because a node
+ * and a config entry can have the same name.
+ */
 const idOf = ({ table }: KeyParts, owner: string) => foldCase(NODE_TABLES.has(table) ? rawKey('', owner) : owner)
 
 /** A record with its parsed key, and whether it uses the old schema. */
@@ -125,7 +128,7 @@ function limitIntentions(
   const winners = intentions.filter(({ place }) => suffixOf(place) === '')
   for (const { place, record } of winners) {
     const others = losers.filter((other) => keyWith(other.place, '') === keyWith(place, ''))
-    // Clear the hash, or secondaries would consider their replica up to date.
+    // Clear the entry's hash. Otherwise secondary datacenters would consider their replicas up to date.
     const before: ServiceIntentions = { ...intentionsIn(record), Hash: 0 }
     const now = others.reduce((entry, other) => intersectIntentions(entry, intentionsIn(other.record)), before)
     const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.schema, entry, createIndexOf(before))
@@ -148,7 +151,10 @@ function intentionsIn({ key, value }: StoredRecord): ServiceIntentions {
   return entry.Kind === 'service-intentions' ? entry : ServiceIntentions.of()
 }
 
-/** Updates the sessions of renamed nodes. A session refers to its node by name and is invalidated with it. */
+/**
+ * Updates the sessions of renamed nodes, because a session refers to its node by name and is invalidated when that node
+ * is deleted.
+ */
 function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: KeyParts) => string): Write[][] {
   return records.flatMap(({ key, value, modRevision }) => {
     if (!isSession(key)) return []

@@ -14,7 +14,7 @@ export interface Migration {
   concerns(key: string): boolean
   /** Whether the record under this key has an earlier schema and must not be loaded into a table. */
   isOld(key: string): boolean
-  /** Computes the ordered writes from all records that the migration is concerned with. */
+  /** Computes the migration's ordered writes from the records that concerns() selected. */
   rewrite(records: readonly StoredRecord[]): MigrationPlan
 }
 
@@ -25,7 +25,10 @@ export interface MigrationPlan {
   readonly renamed: readonly RenamedRecord[]
 }
 
-/** A record that a migration renamed, because its name collides with another under the new schema's naming rules. */
+/**
+ * A record that a migration renamed, because its name collides with another record's name under the new schema's naming
+ * rules.
+ */
 export interface RenamedRecord {
   readonly what: string
   readonly from: string

@@ -40,8 +40,8 @@ export class MigrationInputCollector {
   }
 
   /**
-   * Returns the writes of the first pending migration, or undefined if there is none. Reload the store after committing
-   * them.
+   * Returns the writes of the first pending migration, or undefined if no migration is pending. The caller must reload
+   * the store after committing the writes.
    */
   rewritten(): MigrationPlan | undefined {
     const first = MIGRATIONS.find((migration) => this.#needed.has(migration))
@@ -49,7 +49,9 @@ export class MigrationInputCollector {
   }
 }
 
-/** Packs steps into as few transactions as possible, leaving room in each for one more small record. */
+/**
+ * Packs migration steps into as few transactions as possible, leaving room in each transaction for the header record.
+ */
 export function packStepsIntoTransactions(steps: MigrationPlan['steps']): Write[][] {
   const transactions: Write[][] = []
   let bytes = 0

@@ -17,7 +17,10 @@ export interface OperatorReads {
   readonly federationStates: FederationStatesReader
   /** Returns undefined if the autopilot configuration has never been set. */
   autopilotConfig(): AutopilotConfig | undefined
-  /** Returns the primary that this secondary replicates from, or undefined before the first contact. */
+  /**
+   * Returns the primary datacenter that this secondary replicates from, or undefined if the secondary has never
+   * contacted a primary.
+   */
   followedPrimary(): FollowedPrimary | undefined
   /** Returns the index at which a server last started replicating from the primary, or 0 if none has. */
   replicationTermIndex(): number
@@ -28,7 +31,7 @@ export interface OperatorReads {
   dataSet(): DataSet | undefined
 }
 
-/** Puts return whether anything changed. */
+/** Write accessors for the datacenter-level records. Puts return whether anything changed. */
 export interface OperatorWrites {
   putFederationState(state: FederationState): boolean
   deleteFederationState(datacenter: string): boolean

@@ -18,7 +18,10 @@ import type { RecordVersion, Topic } from './watches.ts'
  * other keys.
  */
 const MAX_ROUND_KEYS = 96
-/** Maximum bytes of keys and values per round. A larger record gets a round to itself. */
+/**
+ * Maximum bytes of keys and values per round (one transaction) of a bulk deletion. A record that exceeds this limit is
+ * committed in a separate round.
+ */
 const MAX_ROUND_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_KEY_BYTES
 
 /** The placeholder value of tombstone slots and guards. Only their revision matters. */
@@ -69,20 +72,20 @@ export class WritePlan {
   #bulk = new Map<string, Planned>()
   #conditions = new Map<string, number>()
   /**
-   * The versions of the ACL records that authorized this write, which must be unchanged at the commit. Many writes
-   * share these keys, so they are not locked in the WriteGate.
+   * The versions of the ACL records that authorized this write. The records must be unchanged at the commit. Many
+   * writes depend on the same ACL records, so their keys are not locked in the WriteGate.
    */
   #preconditions: readonly RecordVersion[] = []
   /**
-   * For each existing record that this write changes, a function that returns the tombstone slots to update: one for
-   * each query result that the record drops out of.
+   * Maps each existing record that this write changes to a function that returns the tombstone slots to update. There
+   * is one slot for each query result that the record drops out of.
    */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
   /** An upper estimate of the current round's size in bytes. */
   #roundBytes = 0
   #roundFull = false
-  /** Whether the current changes must be committed in the same round. */
+  /** Whether the current changes must be committed in the same transaction. See together(). */
   #together = false
   #closed = true
 
@@ -125,8 +128,8 @@ export class WritePlan {
   }
 
   /**
-   * How many records a bulk deletion should fetch at a time: one more than fits in a round, to detect whether another
-   * round is needed.
+   * The number of records that a bulk deletion should fetch at a time. It is one more than fits in a round (one
+   * transaction), so that the deletion can detect whether another round is needed.
    */
   get bulkLimit(): number {
     return 1 + (this.#whole ? MAX_TRANSACTION_KEYS : MAX_ROUND_KEYS)
@@ -147,7 +150,7 @@ export class WritePlan {
     return this.#undo.length > 0
   }
 
-  /** Makes the commit conditional on a record that was read by key being unchanged. */
+  /** Adds a commit condition for a record that was read by key: the record must be unchanged at the commit. */
   see({ record }: Topic): void {
     if (record) this.#rely(record.key, record.revision)
   }
@@ -174,8 +177,8 @@ export class WritePlan {
   }
 
   /**
-   * Writes a guard key, so that concurrent writes that called relyOnGuard() for it fail. Writes that only call
-   * touchGuard() do not conflict with each other.
+   * Writes a guard key, so that concurrent writes that called relyOnGuard() with the same name fail. Writes that only
+   * call touchGuard() do not conflict with each other.
    */
   touchGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
@@ -195,15 +198,15 @@ export class WritePlan {
     into.set(key, { value, record, expect })
   }
 
-  /** Puts a record. @returns whether that changes anything */
+  /** Puts a record. @returns whether the put changes anything */
   put<T extends object>(table: Table<T>, key: string, given: T, { inherit, bulk }: PutOptions = {}): boolean {
     const old = table.get(key)
     const inherited = inherit ?? old?.inherited ?? 0
     const isThere = (wanted: T) => old?.inherited === inherited && isSameRecord(old.value, wanted)
     if (isThere(given)) return false
     const { bytes, record } = table.encode(given, key, inherited)
-    // Compare again after normalization, which can make equivalent forms equal, such as a missing list and an empty
-    // one.
+    // Compare the records again after normalization, because normalization can make equivalent values equal, such as a
+    // missing list and an empty list.
     if (isThere(record)) return false
     const created =
       old && 'CreateIndex' in old.value ? Number(old.value.CreateIndex) - this.#tables.base : this.#revision
@@ -213,7 +216,7 @@ export class WritePlan {
     return true
   }
 
-  /** Deletes a record. `bulk` marks it as part of a bulk deletion. @returns whether it existed */
+  /** Deletes a record. `bulk` marks the deletion as part of a bulk deletion. @returns whether the record existed */
   delete<T extends object>(table: Table<T>, key: string, bulk = false): boolean {
     const old = table.get(key)
     if (old === undefined) return false
@@ -231,8 +234,8 @@ export class WritePlan {
   }
 
   /**
-   * Returns the map that a change is recorded in: ordinary writes or bulk writes. If a bulk change does not fit in the
-   * current round, ends the round instead.
+   * Returns the map to record a change in: either the ordinary writes or the bulk writes. If a bulk change does not fit
+   * in the current round (transaction), throws ROUND_FULL to end the round.
    */
   #targetFor(bulk: boolean | undefined, stored: string, bytes: Buffer | null): Map<string, Planned> {
     if (!bulk || this.#whole) return this.#writes
@@ -243,7 +246,7 @@ export class WritePlan {
   }
 
   #endFullRound(): void {
-    // Conditions are committed with the round and count against the same limit.
+    // Conditions are committed in the same transaction as the bulk changes, and count against the same key limit.
     if (this.#bulk.size === 0 || this.#together) return
     if (this.#bulk.size + this.#conditions.size + this.#preconditions.length >= MAX_ROUND_KEYS) this.#endRound()
   }

@@ -1,6 +1,6 @@
 /**
  * Read (ReadTx) and write (WriteTx) accessors for prepared queries. A query bound to a session is deleted with that
- * session. As for locks, a guard key enforces this across servers.
+ * session. A guard key (slots.ts) enforces this rule across servers, in the same way as for KV locks.
  */
 import { foldCase } from '#base'
 import type { PreparedQuery } from '#codec'

@@ -27,7 +27,7 @@ export function encodeRecord<T extends object>(shape: RecordSchema<T>, record: T
 
 /** Returns a copy with these indexes, or the record itself if its schema has no indexes. */
 export function withIndexes<T extends object>(shape: RecordSchema<T>, record: T, indexes: Indexes): T {
-  // Not a spread, which is slow at a call site that sees records of every type.
+  // Avoid a spread, which is slow at a megamorphic call site: this line handles records of every type.
   return 'ModifyIndex' in shape.fields ? Object.assign({}, record, indexes) : record
 }
 

@@ -27,7 +27,10 @@ import { decodeRecord, encodeRecord } from './records.ts'
 import { Slots } from './slots.ts'
 import { Tables } from './tables.ts'
 
-/** Serial numbers skipped by a restore: more than a CA can issue between a snapshot and its restore. */
+/**
+ * The number of certificate serial numbers that a restore skips. It is more than a CA can issue between a snapshot and
+ * the restore of that snapshot.
+ */
 const SKIPPED_SERIALS = 1_000_000_000
 
 /** The index and schema version of a dump. */
@@ -65,10 +68,11 @@ const DATA_SET_KEY = `${dataSetTable.name}/${dataSetKey}`
 const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
 
 /**
- * Yields the dumped records ready for storage, with the dump's store metadata replaced by this store's.
+ * Yields the dumped records in the form in which they are stored. The dump's store metadata is replaced by the metadata
+ * of the target store.
  *
- * @param header - this store's schema version and index base
- * @param dataSet - this store's identity record; if undefined, the store adopts the identity in the dump
+ * @param header - the target store's schema version and index base
+ * @param dataSet - the target store's identity record; if undefined, the store adopts the identity in the dump
  */
 export async function* prepareRestoredRecords(
   records: AsyncIterable<readonly KeyValueRecord[]>,
@@ -133,7 +137,8 @@ export function hasRootKey({ Roots }: StoredRoots, authority: StoredSigningCa | 
   try {
     const certificate = new X509Certificate(root.RootCert)
     const isItself = certificate.fingerprint.toLowerCase() === root.ID.toLowerCase()
-    // Only a signature proves possession: checkPrivateKey() trusts the public key embedded in the key file.
+    // Only a signature proves possession of the private key, because checkPrivateKey() trusts the public key embedded
+    // in the key file.
     const text = Buffer.from(root.ID)
     return isItself && verify('sha256', text, certificate.publicKey, sign('sha256', text, authority.KeyPEM))
   } catch {

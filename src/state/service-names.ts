@@ -18,9 +18,12 @@ export const NAMES_TOPIC = 'service-names'
 
 export class ServiceNames {
   readonly #services: Table<NodeService>
-  /** Maps a case-folded name to the spellings in use and their tags. */
+  /** Maps a case-folded service name to the letter-case variants of that name that are in use, each with its tags. */
   readonly #tags = new Map<string, Names>()
-  /** For each case-folded name, the number of instances with each spelling and with each tag. */
+  /**
+   * For each case-folded service name, the number of instances that use each letter-case variant of the name and each
+   * tag.
+   */
   readonly #counts = new Map<string, Map<string, number>>()
   readonly #dirty = new Set<string>()
   #list: Names | undefined
@@ -52,7 +55,10 @@ export class ServiceNames {
     if (counts.size === 0) this.#counts.delete(name)
   }
 
-  /** Call it after all changes are in the table. @returns whether the list changed */
+  /**
+   * Recomputes the services that are marked dirty. Call it after all changes have been applied to the table. @returns
+   * whether the list changed
+   */
   update(index: number): boolean {
     if (this.#dirty.size === 0) return false
     let changed = false
@@ -94,7 +100,7 @@ export class ServiceNames {
     return new Map([...tags].map(([spelling, own]) => [spelling, Object.freeze([...own])]))
   }
 
-  /** Sorted by name. */
+  /** Returns the services and their tags, sorted by service name. */
   list(): Names {
     this.#list ??= sortedList(this.#tags.values())
     return this.#list

@@ -23,22 +23,25 @@ interface Source {
   see(topic: Topic): void
 }
 
-/** Lists are sorted by ID. */
+/** Reads sessions. Lists are sorted by ID. */
 export interface SessionsReader {
   get(id: string): Session | undefined
   all(): readonly Session[]
   ofNode(node: string): readonly Session[]
-  /** Returns the renewal record of a session with a TTL, which changes with every renewal. */
+  /** Returns the renewal record of a session that has a TTL. The record changes with every renewal. */
   renewal(id: string): SessionRenewal | undefined
   renewals(): readonly SessionRenewal[]
   /** IDs of all sessions that hold a lock, including sessions that no longer exist. */
   holders(): readonly string[]
 }
 
-/** Looks up keys under a lock-delay, which cannot be locked yet because their holder's session was invalidated. */
+/**
+ * Looks up keys with an active lock-delay. Such a key cannot be locked yet, because the session that held its lock was
+ * recently invalidated.
+ */
 export interface LockDelaysReader {
   get(key: string): LockDelay | undefined
-  /** Sorted by the bytes of the keys. */
+  /** Returns all lock-delays, sorted by key in byte order. */
   all(): readonly LockDelay[]
 }
 
@@ -53,17 +56,20 @@ export interface SessionWrites {
   /** Resets the session's TTL. @returns the session, or undefined if it does not exist */
   renewSession(id: string): Session | undefined
   /**
-   * Invalidates a session: releases its locks or deletes their keys, starts their lock-delays, and deletes the prepared
-   * queries bound to it. Uses several transactions if the locks do not fit in one.
+   * Invalidates a session: releases the session's locks or deletes the locked keys, starts a lock-delay for each key,
+   * and deletes the prepared queries bound to the session. Uses several transactions if the changes do not fit in one.
    */
   invalidateSession(id: string): boolean
   /** Releases the locks of a nonexistent session. Only a server without session support leaves such locks behind. */
   releaseLocksOf(id: string): boolean
   /**
-   * Locks a key for `entry.Session` and writes it. @returns false if another session holds it or a lock-delay is active
+   * Locks a key for `entry.Session` and writes the entry. @returns false if another session holds the lock or a
+   * lock-delay is active
    */
   lockKv(entry: DirEntry): boolean
-  /** Unlocks a key held by `entry.Session` and writes it. @returns false if that session does not hold it */
+  /**
+   * Unlocks a key held by `entry.Session` and writes the entry. @returns false if that session does not hold the lock
+   */
   unlockKv(entry: DirEntry): boolean
   /** Ends a key's lock-delay. */
   deleteLockDelay(key: string): boolean

@@ -32,7 +32,8 @@ export const sessionsTable: TableDeclaration<Session> = {
 }
 
 /**
- * Tracks the renewals of a session with a TTL. It is created with the session, and each renewal increments its count.
+ * Tracks the renewals of a session that has a TTL. The record is created with the session, and each renewal increments
+ * the record's counter.
  */
 export const SessionRenewal = struct('SessionRenewal', {
   ID: string,

@@ -5,18 +5,19 @@
  * A query's index must not decrease when the record with the highest index is deleted or stops matching (a check that
  * turns critical leaves the passing list). Each deletion therefore also writes a small key `meta/left/<slot>` in the
  * same transaction, and only that key's revision matters. The index of a watch topic (watches.ts) is the highest index
- * among its records and its tombstone slot, so it is the same on every server and after every restart. If two topics
- * share a slot, a deletion from one raises the other's index; this fires no watch and costs at most one extra poll.
+ * among the topic's records and its tombstone slot, so the index is the same on every server and after every restart.
+ * If two topics share a slot, a deletion from one topic raises the other topic's index. The raised index fires no watch
+ * and costs at most one extra poll.
  *
  * A guard key, `meta/guard/<slot>`, makes two transactions conflict even though they share no record. One transaction
- * writes the guard key, and the other requires its revision to be unchanged.
+ * writes the guard key, and the other transaction requires the key's revision to be unchanged.
  */
 import { META_PREFIX } from '#store'
 
 /**
- * Name of the catch-all slot. Writing this one key has the same effect as writing every slot. A transaction uses it
- * when there is no room for all its tombstones. A restore also uses it, because the restore may have deleted any
- * record.
+ * Name of the catch-all slot. Writing this slot has the same effect as writing every slot. A transaction writes the
+ * catch-all slot when it has no room for all of its tombstones. A restore also writes the catch-all slot, because the
+ * restore may have deleted any record.
  */
 const CATCH_ALL_SLOT = 'all'
 
@@ -55,7 +56,7 @@ export class Slots {
     return key.startsWith(this.#prefix)
   }
 
-  /** The revision of a name's slot, 0 if it was never written. */
+  /** Returns the revision of the slot that `name` hashes to, or 0 if that slot was never written. */
   revisionOf(name: string): number {
     return Math.max(this.#every, this.#revisions[slotOf(name)] ?? 0)
   }

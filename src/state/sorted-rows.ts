@@ -15,7 +15,8 @@ export interface Ordered {
 
 export class SortedRows<R extends Ordered> {
   /**
-   * The chunks, or the only row. Most lists have one row, and wrapping it in arrays would take most of their memory.
+   * The chunks, or the row itself if the list has only one row. Most lists have one row, and wrapping that row in
+   * arrays would account for most of the list's memory.
    */
   #held: R[][] | R
   /**
@@ -108,7 +109,7 @@ export class SortedRows<R extends Ordered> {
     for (const chunk of this.#chunks) yield* chunk
   }
 
-  /** Calls `visit` for the rows whose order begins with `prefix`, until it returns false. */
+  /** Calls `visit` for each row whose sort key (`order`) begins with `prefix`, until `visit` returns false. */
   visit(prefix: string, visit: (row: R) => boolean): void {
     const chunks = this.#chunks
     let at = this.#chunkAt(prefix)
@@ -122,7 +123,7 @@ export class SortedRows<R extends Ordered> {
     }
   }
 
-  /** Maps each row to a value and leaves out undefined ones. This is much faster than the iterator. */
+  /** Maps each row to a value and omits undefined values. This method is much faster than the iterator. */
   map<T>(make: (row: R) => T | undefined): T[] {
     const out: T[] = []
     for (const chunk of this.#chunks) {

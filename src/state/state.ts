@@ -19,7 +19,10 @@ import { WriteGate } from './write-gate.ts'
 import { WriteOutages } from './write-outages.ts'
 import { createWrites } from './write-tx.ts'
 
-/** Maximum pending writes, whether waiting for a key or for the store. Further writes are rejected with STATE_BUSY. */
+/**
+ * Maximum pending writes, including both writes that wait for a key lock and writes that wait for the store. Further
+ * writes are rejected with STATE_BUSY.
+ */
 export const MAX_PENDING_WRITES = 4096
 /** Maximum attempts of a write that conflicts with other servers. */
 export const MAX_WRITE_ATTEMPTS = 32
@@ -65,15 +68,15 @@ interface Run<T> {
 }
 
 /**
- * The result of one attempt to run a write. Either the write is ready to commit and its keys are locked until
- * `release`, or it is blocked on a key that another write holds.
+ * The result of one attempt to run a write. Either the write is ready to commit, and its keys stay locked until
+ * `release` is called, or the write is blocked on a key that another write has locked.
  */
 interface Attempt<T> extends Run<T> {
   readonly release: (() => void) | undefined
   readonly blockedBy: string | undefined
 }
 
-/** The only access to a datacenter's data. `read()` and `write()` pass a transaction to a callback. */
+/** The entry point for all access to a datacenter's data. `read()` and `write()` pass a transaction to a callback. */
 export class State {
   readonly datacenter: string
   readonly #engine: Engine
@@ -84,7 +87,7 @@ export class State {
   readonly #outages: WriteOutages
   readonly #reads: ReadTx
   readonly #plan: WritePlan
-  /** The transaction passed to every write callback. Its changes go into the plan. */
+  /** The transaction passed to every write callback. Its changes are collected in the WritePlan. */
   readonly #writing: WriteTx
   /** The topics of the current read, or undefined between reads. */
   #seen: Map<string, Topic> | undefined
@@ -124,7 +127,9 @@ export class State {
     })
   }
 
-  /** The number of restores so far. After a restore, earlier reads may belong to a different history. */
+  /**
+   * The number of snapshot restores so far. Data that was read before a restore may be unrelated to the restored data.
+   */
   get restores(): number {
     return this.#restores
   }
@@ -141,8 +146,8 @@ export class State {
   }
 
   /**
-   * Replaces all data with a dump from any server, and resolves when the tables hold it. All indexes are then above any
-   * that this state has returned, and above `index`, the index of the dump.
+   * Replaces all data with a dump from any server, and resolves when the tables hold the restored data. Afterwards,
+   * every index is higher than any index that this State has returned, and higher than `index`, the index of the dump.
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or Engine.replaceAll()
    */
@@ -174,7 +179,10 @@ export class State {
     return this.#follower.index
   }
 
-  /** Runs a query and tracks the topics that it reads. Reads may be nested, and each tracks its own topics. */
+  /**
+   * Runs a query and tracks the watch topics that the query reads. Reads may be nested, and each read tracks its own
+   * topics.
+   */
   read<T>(query: (tx: ReadTx) => T): StateReadResult<T> {
     if (this.#inWrite) throw stateError('STATE_NESTED', {})
     const outer = this.#seen
@@ -220,9 +228,9 @@ export class State {
   ): Promise<StateWriteResult<T>> {
     let resumed = false
     let caughtUp = false
-    // Waits for a read barrier, then checks whether any change was applied since the callback started. The callback's
-    // starting revision is the reference, because the callback also missed changes that were applied before the
-    // barrier.
+    // Waits for a read barrier, then checks whether any change has been applied since the write callback started. The
+    // comparison uses the revision at which the callback started, not the revision at which the barrier started,
+    // because the callback also missed any changes applied between those two revisions.
     const mustRunAgain = async (begunAt: number) => {
       if (caughtUp) return false
       caughtUp = true
@@ -233,8 +241,8 @@ export class State {
       const begunAt = this.#follower.revision
       let attempt: Attempt<T>
       try {
-        // Only the first transaction of a bulk write checks the ACL preconditions. Once that has committed, the write
-        // is authorized.
+        // Only the first transaction of a bulk write checks the ACL preconditions. Once the first transaction has
+        // committed, the whole write counts as authorized.
         const how = { whole, resumed, preconditions: resumed ? undefined : preconditions }
         attempt = this.#runOnce(work, how, conflicts > 0)
         while (attempt.blockedBy !== undefined) {
@@ -272,7 +280,7 @@ export class State {
   }
 
   /**
-   * Runs the callback and locks its keys, unless another write holds one of them.
+   * Runs the write callback and locks the keys that it changes, unless another write has locked one of those keys.
    *
    * @param waitedKey - the key that this write has just waited for
    */
@@ -318,7 +326,7 @@ export class State {
     try {
       result = await this.#engine.commit(transaction)
       this.#outages.succeeded()
-      // Named as in Consul, for its dashboards.
+      // The metric has the same name as in Consul, so that Consul dashboards keep working.
       this.#metrics.sample('consul.raft.commitTime', this.#clock.nowMs() - startedMs)
     } catch (error) {
       // Treat a concurrent restore as an ordinary conflict: the callback runs again on the restored data.
@@ -349,8 +357,8 @@ export class State {
   }
 
   /**
-   * Rejects further writes, waits for pending ones, and closes the stream. The engine belongs to the caller and stays
-   * open.
+   * Rejects further writes, waits for pending writes, and closes the change stream. The engine belongs to the caller
+   * and stays open.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()

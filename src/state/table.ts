@@ -41,8 +41,8 @@ export interface IndexDeclaration<T> {
    */
   slot?(value: string): string
   /**
-   * The name of a second watch topic for the same secondary index. That topic also fires when related records change,
-   * such as an instance's checks.
+   * The name of a second watch topic for the same secondary index. The second topic also fires when related records
+   * change, such as an instance's checks.
    */
   readonly wider?: string
 }
@@ -51,7 +51,7 @@ export interface TableDeclaration<T extends object> {
   /** The table's name, as used in store keys. */
   readonly name: string
   readonly schema: RecordSchema<T>
-  /** Whether the record matches its key. A stored record that does not is corrupt. */
+  /** Whether the record's fields match its key. A stored record that does not match its key is corrupt. */
   matchesKey(record: T, key: string): boolean
   readonly indexes: Readonly<Record<string, IndexDeclaration<T>>>
   /**
@@ -66,8 +66,8 @@ export interface TableDeclaration<T extends object> {
 /** The rows with one value of a secondary index. */
 class Bucket<T> extends SortedRows<Row<T>> {
   /**
-   * The Raft-style index of the last change to the bucket's query result. After a load, it is undefined until first
-   * requested.
+   * The Raft-style index of the last change to the bucket's query result. After a load, the index is undefined until it
+   * is first requested.
    */
   index: number | undefined
   /** Like `index`, but also counts changes to related records (see IndexDeclaration.wider). */
@@ -97,22 +97,22 @@ interface List<T> {
 
 interface TableOptions<T> {
   readonly slots: Slots
-  /** Added to a revision to form an index. */
+  /** The index base: the offset that is added to a store revision to form a Raft-style index. */
   readonly base: number
   /** Called for every row that is added or removed, tentatively or permanently. */
   readonly onSet?: ((row: Row<T>) => void) | undefined
   /**
-   * Returns the index of the last change to a row or to any related record that the given list returns with it.
-   * Defaults to the row's ModifyIndex.
+   * Returns the index of the last change to a row or to its related records. The related records are those that queries
+   * on `list` return together with the row. Defaults to the row's ModifyIndex.
    */
   readonly lastChange?: ((row: Row<T>, list: string) => number) | undefined
 }
 
-/** Collects the topics that a batch changed, along with the batch's index. */
+/** Collects the watch topics that a batch changed, and holds the batch's index. */
 export interface ChangeTracker {
   readonly index: number
   readonly revision: number
-  /** Undefined during a load, when there are no watches yet. */
+  /** The IDs of the changed watch topics. Undefined during a load, when there are no watches yet. */
   readonly touched?: Set<string>
   /** Marks as changed every watched prefix that matches the key. */
   touchPrefixes?(table: string, key: string): void
@@ -188,7 +188,10 @@ export class Table<T extends object> {
     return freezeFields(compact ? compact(decoded) : decoded)
   }
 
-  /** Returns the encoded bytes, and the record as decoding those bytes yields it. For `inherited`, see Row. */
+  /**
+   * Returns the encoded bytes of a record, and the normalized record that results from decoding those bytes. For
+   * `inherited`, see Row.
+   */
   encode(record: T, key: string, inherited: number): { bytes: Buffer; record: T } {
     const bytes = encodeRecord(this.declaration.schema, record, inherited)
     return { bytes, record: this.decode(key, bytes) }
@@ -252,7 +255,8 @@ export class Table<T extends object> {
   }
 
   /**
-   * Sets a row, or removes it if `row` is undefined, and returns the previous row. Empty buckets remain until leave().
+   * Sets a row, or removes it if `row` is undefined, and returns the previous row. Buckets that become empty are not
+   * dropped until leave() is called.
    */
   set(key: string, row: Row<T> | undefined): Row<T> | undefined {
     const old = this.#rows.get(key)
@@ -279,7 +283,7 @@ export class Table<T extends object> {
         if (stay.includes(value)) continue
         const bucket = buckets.get(value)
         bucket?.delete(old.order)
-        // The bucket was created by a write that is being rolled back, so it was never read.
+        // The bucket was created by a write that is being rolled back, so no query has read the bucket.
         if (bucket?.size === 0 && bucket.index === 0) buckets.delete(value)
       }
     }

@@ -72,8 +72,8 @@ import { type ChangeTracker, type Row, Table, type TableDeclaration, values } fr
 import { prefixTopicId, type Topic } from './watches.ts'
 
 /**
- * The watch topics of the services table that fire when an instance's node changes. WITH_CHECKS lists those that also
- * fire when one of the instance's checks changes.
+ * WITH_NODE lists the watch topics of the services table that fire when an instance's node changes. WITH_CHECKS lists
+ * the topics that also fire when one of the instance's checks changes.
  */
 const WITH_NODE = ['name', 'kind', 'connect', 'health', 'connectHealth']
 const WITH_CHECKS = ['health', 'connectHealth']
@@ -100,7 +100,7 @@ interface Join<T> {
 
 /** All tables of one datacenter. Changes are applied in place, and a reload creates a new instance. */
 export class Tables {
-  /** Added to a revision to form an index. */
+  /** The index base: the offset that is added to a store revision to form a Raft-style index. */
   readonly base: number
   readonly tombstones = new Slots('left')
   readonly guards = new Slots('guard')
@@ -223,7 +223,10 @@ export class Tables {
     return row ? [row] : []
   }
 
-  /** Returns the highest index among an instance, its node and, for the health lists, its checks. */
+  /**
+   * Returns the highest ModifyIndex of an instance and its node. For the health lists, the instance's checks are
+   * included too.
+   */
   #lastChange(row: Row<NodeService>, list: string): number {
     const node = firstPart(row.key)
     const shown = [row.revision + this.base]
@@ -235,7 +238,7 @@ export class Tables {
     return shown.reduce((highest, index) => Math.max(highest, index))
   }
 
-  /** Adds one record during a load. Call settle() after the last. @throws STATE_RECORD_CORRUPT */
+  /** Adds one record during a load. Call settle() after the last record. @throws STATE_RECORD_CORRUPT */
   load(record: StoredRecord): void {
     if (this.tombstones.take(record.key, record.modRevision) || this.guards.take(record.key, record.modRevision)) return
     const { applier, key } = this.#find(record.key)
@@ -286,7 +289,7 @@ export class Tables {
     if (this.names.update(touch.index)) touch.touched?.add(NAMES_TOPIC)
   }
 
-  /** The topic of all entries whose keys begin with `prefix`. */
+  /** Returns the watch topic of all KV entries whose keys begin with `prefix`. */
   kvPrefixTopic(prefix: string): Topic {
     const slot = kvPrefixSlot(prefix)
     return {
@@ -310,7 +313,10 @@ export class Tables {
     return ofNode.length === 0 ? own : ofNode.concat(own)
   }
 
-  /** Returns an instance with its node and checks, memoized until one of them changes. */
+  /**
+   * Returns an instance with its node and checks. The result is memoized until the instance, the node or a check
+   * changes.
+   */
   instance(row: Row<NodeService>): CheckServiceNode | undefined {
     // Flush first, so that a write's tentative changes invalidate the memoized instances.
     this.nodes.flushTentative()
@@ -328,8 +334,8 @@ export class Tables {
 }
 
 /**
- * What the read accessors read from: the tables, plus `see`, which records each topic that the read depends on. The
- * read's index and watch are computed from those topics.
+ * The data source of the read accessors: the tables, and a `see` callback that records each watch topic that the read
+ * depends on. The read's index and watch are computed from those topics.
  */
 export interface ReadSource {
   /** Returns the current tables. @throws STATE_TRANSACTION_OVER */

@@ -18,7 +18,7 @@ import type { Watch } from './watches.ts'
 /** The result of a read, with the index and the watch that a blocking query needs. */
 export interface StateReadResult<T> {
   readonly value: T
-  /** The highest index at which any of the data read changed. At least 1. */
+  /** The highest index at which any of the data that was read last changed. Always at least 1. */
   readonly index: number
   readonly watch: Watch
 }
@@ -57,8 +57,9 @@ export interface WriteTx
    */
   readonly pendingIndex: number
   /**
-   * Whether an earlier transaction of this write's bulk deletion is already committed. If so, the callback must finish
-   * the deletion, even if the conditions it checked at first no longer hold.
+   * Whether this write is a bulk deletion that spans several transactions, and an earlier transaction has already been
+   * committed. If so, the callback must finish the deletion, even if the conditions that the callback checked on its
+   * first run no longer hold.
    */
   readonly resumed: boolean
 }

@@ -31,11 +31,17 @@ export function prefixTopicId(table: string, prefix: string): string {
 
 export class Watches {
   readonly #waiting = new Map<string, Set<StateWatch>>()
-  /** The number of watched topics per prefix length, so that a change only looks up those lengths. */
+  /**
+   * The number of watched prefix topics for each prefix length. When a key changes, only its prefixes of these lengths
+   * need to be looked up.
+   */
   readonly #prefixLengths = new Map<number, number>()
   #generation = 0
 
-  /** Incremented when the tables are replaced, after which the topics of earlier reads receive no more changes. */
+  /**
+   * A counter that is incremented when the tables are replaced. After a replacement, the topics of earlier reads
+   * receive no more changes.
+   */
   get generation(): number {
     return this.#generation
   }
@@ -82,7 +88,7 @@ export class Watches {
     }
   }
 
-  /** Removes and returns all watches on any of these topics. The caller then calls `fire()` on each. */
+  /** Removes and returns all watches on any of these topics. The caller then calls `fire()` on each watch. */
   take(touched: Iterable<string>): ReadonlySet<StateWatch> {
     const taken = new Set<StateWatch>()
     for (const id of touched) {
@@ -105,13 +111,14 @@ export class Watches {
 
 /** Reports when any data seen by a read has changed. */
 export interface Watch {
-  /** True once any of the data read has changed. */
+  /** True once any of the data that was read has changed. */
   readonly fired: boolean
   /** The versions of the records that were read by key, if any. */
   readonly records?: readonly RecordVersion[]
   /**
-   * Calls back once, after the batch with the change has been fully applied, or in a microtask if that has already
-   * happened. The returned function cancels the callback. A pending callback keeps the watch in memory.
+   * Calls `callback` once, after the batch that changed the data has been fully applied. If the data has already
+   * changed, `callback` is called in a microtask. The returned function cancels the callback. A pending callback keeps
+   * the watch in memory.
    */
   onFire(callback: () => void): () => void
 }
@@ -165,7 +172,7 @@ export class StateWatch implements Watch {
     }
   }
 
-  /** Calls all callbacks. An exception from one does not prevent the others from running. */
+  /** Calls all callbacks. An exception from one callback does not prevent the other callbacks from running. */
   fire(onError: (error: unknown) => void): void {
     this.#fired = true
     const callbacks = [...this.#callbacks]

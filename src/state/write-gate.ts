@@ -30,8 +30,8 @@ export class WriteGate {
   }
 
   /**
-   * Waits for a key. After its attempt, the caller must call wakeNext() with the key, whether or not the caller locked
-   * the key.
+   * Waits until a key is unlocked. After retrying its write, the caller must call wakeNext() with the key, whether or
+   * not the write locked the key.
    */
   waitFor(key: string): Promise<void> {
     return new Promise((resolve) => {

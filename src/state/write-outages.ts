@@ -1,6 +1,6 @@
 /**
- * Logs when the store stops accepting writes and when it recovers: once each, for any engine and any number of failed
- * writes.
+ * Logs one message when the store stops accepting writes and one message when it recovers, regardless of the engine and
+ * the number of failed writes.
  */
 import { codeOf, type ErrorCode, type Logger, messageOf } from '#base'
 import type { storeError } from '#store'

@@ -3,8 +3,8 @@
  *
  * On etcd or a slow disk, committing one transaction takes about as long as committing many. A sequential writer sends
  * its next write as soon as it gets a response, so the writers of the previous batch are likely to write again
- * immediately. The next batch therefore waits for them. It is sent once its size equals the size of the previous batch
- * plus the number of transactions that were already queued.
+ * immediately. The next batch therefore waits for those writers. The batch is sent once its size equals the size of the
+ * previous batch plus the number of transactions that were already queued.
  *
  * The wait is limited to a multiple of the previous batch's duration. The multiple grows (up to 2) while the expected
  * writes arrive and shrinks when they do not, so that writers with random timing are not delayed. A single writer never

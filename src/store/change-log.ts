@@ -114,8 +114,8 @@ export class ChangeLog {
     const maxBytes = isHeld ? MAX_HELD_BYTES : MAX_RETAINED_BYTES
     while (this.#oldest && (this.#retainedBatches > maxBatches || this.#retainedBytes > maxBytes)) {
       const { batch, bytes, next } = this.#oldest
-      // Unlink the evicted node: it may be in V8's old generation, which is rarely garbage-collected, and would keep
-      // later nodes alive.
+      // Clear the evicted node's `next` pointer. The node may be in V8's old generation, which is rarely
+      // garbage-collected, and until then the pointer would keep all later nodes alive.
       this.#oldest.next = undefined
       this.#oldest = next
       this.#retainedBatches--

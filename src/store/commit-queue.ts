@@ -11,7 +11,7 @@ import { storeError } from './errors.ts'
 export const MAX_QUEUED_TRANSACTIONS = 4096
 /** Maximum queued bytes of keys and values. */
 export const MAX_QUEUED_BYTES = 67_108_864
-/** Maximum transactions and bytes per batch, which bounds how long the first transaction waits for the last. */
+/** Maximum transactions and bytes per batch. These limits bound the latency that batching adds to a transaction. */
 const MAX_BATCH_TRANSACTIONS = 512
 const MAX_BATCH_BYTES = 8_388_608
 

@@ -29,8 +29,8 @@ export interface DataDirectory {
   /** Describes the lock holder for an error message: "process 4711". */
   owner(): string
   /**
-   * Releases the directory for other engines in this process. Pass `held` if this engine held the lock and so owns the
-   * PID file.
+   * Releases the directory for other engines in this process. `held` must be true if this engine held the database lock
+   * and therefore owns the PID file.
    */
   release(held: boolean): void
 }

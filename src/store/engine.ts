@@ -26,13 +26,13 @@ export interface Write {
   /** The required mod revision of the key: 0 if the key must not exist, undefined for no condition. */
   readonly expect?: number | undefined
   /**
-   * The decoded form of `value`, so that the writing server need not decode it again. The object is not persisted. The
-   * engine attaches it to the resulting Change if the engine still holds the object at that point.
+   * The decoded form of `value`, so that the server that writes the record need not decode it again. `record` is not
+   * persisted. The engine attaches it to the resulting Change if it is still in memory when the Change is emitted.
    */
   readonly record?: object | undefined
 }
 
-/** A key that must be unchanged, but is not written. */
+/** A precondition that a key is unchanged. The transaction does not write the key. */
 export interface Condition {
   readonly key: string
   readonly expect: number
@@ -58,7 +58,7 @@ export type CommitResult =
 export interface StoredRecord {
   readonly key: string
   readonly value: Uint8Array
-  /** The revision that created the key. A key that is deleted and recreated gets a new one. */
+  /** The revision that created the key. A key that is deleted and recreated gets a new create revision. */
   readonly createRevision: number
   /** The revision of the last write. */
   readonly modRevision: number
@@ -121,7 +121,7 @@ export interface Lease {
   acquire(signal?: AbortSignal): Promise<AbortSignal>
   /** Releases the lease, or cancels a pending acquire(). Otherwise does nothing. */
   release(): Promise<void>
-  /** Returns the name of the current holder. */
+  /** Returns the name of the server that currently holds the lease. */
   holder(): Promise<string | undefined>
 }
 

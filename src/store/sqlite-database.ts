@@ -21,7 +21,7 @@ import {
   type PackedTransactions,
 } from './sqlite-wire.ts'
 
-/** Maximum records and bytes per page of a load. The last value may exceed the byte limit. */
+/** Maximum records and bytes per page of a load. The last record of a page may take the page over the byte limit. */
 const PAGE_RECORDS = 1000
 const PAGE_BYTES = 1_048_576
 /** The WAL is truncated to this size after a checkpoint. */
@@ -68,7 +68,10 @@ export class SqliteDatabase {
   readonly #page: StatementSync
   readonly #setRevision: StatementSync
   #revision: number
-  /** During a replacement, the revision to restore on rollback. */
+  /**
+   * The revision to restore if the replacement of all records is rolled back. Undefined when no replacement is in
+   * progress.
+   */
   #beforeReplacing: number | undefined
 
   /**

@@ -37,9 +37,9 @@ const DEFAULT_MAX_BYTES = 8_589_934_592
  */
 const SLOW_COMMIT_MS = 5
 /**
- * Change batches retained for late subscribers. Few are needed: writes wait during a load, so a subscriber starts at
- * the latest batch. Batches retained for longer would be promoted to V8's old generation, and garbage-collecting them
- * there adds a fifth to the CPU cost of a small write.
+ * The number of change batches retained for late subscribers. Few are needed: writes wait during a load, so a
+ * subscriber starts at the latest batch. Batches retained for longer would be promoted to V8's old generation, where
+ * garbage-collecting them adds 20% to the CPU cost of a small write.
  */
 const RETAINED_BATCHES = 64
 
@@ -197,8 +197,8 @@ class SqliteEngine implements Engine {
   }
 
   /**
-   * Delivers a transaction's changes to subscribers and returns its result, so that subscribers see them before the
-   * writer continues.
+   * Delivers a transaction's changes to subscribers and then returns the transaction's result, so that subscribers see
+   * the changes before the writer continues.
    *
    * @param at - the offset of the transaction's outcome
    */
@@ -255,7 +255,7 @@ class SqliteEngine implements Engine {
   async barrier(): Promise<number> {
     this.#assertOpen()
     if (this.#failure) throw this.#failure
-    // All acknowledged transactions are already in the log, because no other process writes.
+    // All acknowledged transactions are already in the change log, because no other process writes to the database.
     return this.#log.revision
   }
 

@@ -111,7 +111,7 @@ function createFile(path: string): void {
     }
     linkSync(draft, path)
   } catch (error) {
-    // Another process created the file first. Opening it will run into that process's lock.
+    // EEXIST means that another process created the file first. Opening the file will then fail on that process's lock.
     if (codeOf(error) !== 'EEXIST') throw error
   } finally {
     clean()

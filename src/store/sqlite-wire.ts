@@ -48,7 +48,7 @@ export interface PackedRecords {
 
 export type SqliteRequest =
   | { readonly kind: 'commit'; readonly transactions: PackedTransactions }
-  /** Requests the records after this key, or from the start if it is null. */
+  /** Requests the page of records that follows the key `after`, or the first page if `after` is null. */
   | { readonly kind: 'page'; readonly after: Uint8Array | null }
   | { readonly kind: 'begin-replacing' }
   /** Adds these records as unconditional puts. */

@@ -8,11 +8,14 @@
 import { filterError } from './bexpr-errors.ts'
 
 /**
- * Maximum evaluation steps of one filter across all records of a list: about 100 ms. One short pattern on 10,000
- * service instances takes about 200,000 steps.
+ * Maximum evaluation steps of one filter across all records of a list, equivalent to about 100 ms. For comparison,
+ * matching a short pattern against 10,000 service instances takes about 200,000 steps.
  */
 export const MAX_FILTER_STEPS = 4_000_000
-/** Maximum total automaton states of a filter's regular expressions, after `{n,m}` is expanded. */
+/**
+ * Maximum number of automaton states across all regular expressions in a filter, counted after `{n,m}` repetitions are
+ * expanded.
+ */
 export const MAX_FILTER_STATES = 10_000
 /** Characters searched or compared per step. */
 const CHARACTERS_PER_STEP = 16

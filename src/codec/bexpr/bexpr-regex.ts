@@ -54,8 +54,8 @@ export function meteredMatcher({ set, states }: ParsedRegex): (text: string, wor
   const matchSet = dfa.matchSet.bind(dfa)
   dfa.matchSet = (input, position, anchor) => {
     const found = matchSet(input, position, anchor)
-    // The DFA state cache is thrashing, so re2js is about to match the whole text again with its NFA. Charge for that
-    // pass.
+    // re2js gave up on its DFA because the state cache is thrashing, and will match the whole text again with its NFA.
+    // Charge the budget for that second pass.
     if (found === null) charged.take(characters * states)
     return found
   }

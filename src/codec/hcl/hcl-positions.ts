@@ -29,9 +29,9 @@ export interface TextSource {
   readonly file: string
   /** Called with the position of each object key and each list element. */
   readonly notePlace?: (holder: object, key: string | number, position: Position) => void
-  /** Called for a duplicate key in a JSON object, while the key still has its earlier value and position. */
+  /** Called for a duplicate key in a JSON object, before the earlier value and position of that key are overwritten. */
   readonly noteRepeat?: (holder: object, key: string) => void
-  /** If true, error messages quote nothing from the text. */
+  /** If true, error messages never quote the file's content. */
   readonly holdsSecrets?: boolean
 }
 

@@ -40,8 +40,8 @@ export function goJson(value: unknown, options: GoJsonOptions = {}): string {
 
 const HTML = /[<>&\u2028\u2029]/g
 /**
- * Finds a lone surrogate in the output of JSON.stringify, which escapes it where Go would write U+FFFD. The pattern can
- * also match an escaped backslash before a `u`.
+ * Matches a lone surrogate in the output of JSON.stringify. JSON.stringify escapes lone surrogates, whereas Go writes
+ * U+FFFD. An escaped backslash followed by `u` can cause a false positive.
  */
 const LONE_SURROGATE = /\\ud[89a-f]/
 

@@ -183,7 +183,7 @@ export class MsgpackReader {
     return typeof value === 'bigint' ? this.#throwTypeError('a float', at) : value
   }
 
-  /** Consumes these bytes if they are next. */
+  /** Consumes the `encoded` bytes if the input continues with them. */
   consumeIfNext(encoded: Uint8Array): boolean {
     const { buffer, offset } = this
     for (let position = 0; position < encoded.length; position++) {
@@ -197,7 +197,7 @@ export class MsgpackReader {
   string(): string {
     const length = this.#rawLength(false)
     const at = this.#take(length)
-    // Most strings in a record are empty.
+    // Fast path for empty strings, which most string fields of a record are.
     return length === 0 ? '' : this.buffer.toString('utf8', at, at + length)
   }
 

@@ -26,8 +26,8 @@ export function growScratch(buffer: Buffer, length: number, needed: number): Buf
 }
 
 /**
- * Copies out the first `length` bytes and releases the buffer. The caller must stop writing, because the next message
- * reuses it.
+ * Copies out the first `length` bytes and releases the buffer. The caller must not write to `buffer` afterwards,
+ * because the next message reuses it.
  */
 export function releaseScratch(buffer: Buffer, length: number): Buffer {
   const written = Buffer.allocUnsafe(length)

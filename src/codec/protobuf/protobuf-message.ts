@@ -65,7 +65,8 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
     },
     decode(bytes, depth = 0) {
       if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'messages nested too deep', offset: 0 })
-      // Avoid `{ ...zeros }`: all message types share this line, and V8 optimizes a spread only if it is monomorphic.
+      // Avoid `{ ...zeros }`: all message types share this call site, and V8 optimizes a spread only if the call site
+      // is monomorphic.
       const value: Record<string, unknown> = Object.assign({}, zeros)
       let gathered: Map<string, FieldAccumulator<unknown>> | undefined
       const reader = depth === 0 ? ProtobufReader.outermost(bytes) : new ProtobufReader(bytes)

@@ -12,7 +12,10 @@ import { codecError } from '../errors.ts'
 
 export const WIRE = { varint: 0, eightBytes: 1, bytes: 2, fourBytes: 5 } as const
 
-/** Limit on the nested messages and map entries in one message. Without it, every two bytes could allocate an object. */
+/**
+ * Maximum number of nested messages and map entries in one message. Without this limit, every two bytes of input could
+ * allocate an object.
+ */
 export const MAX_PROTOBUF_MESSAGES = 1_000_000
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)

@@ -64,8 +64,8 @@ const cache = new Map<string, CachedRegex>()
 let cachedStates = 0
 
 /**
- * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few against
- * every request.
+ * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few
+ * patterns against every request.
  *
  * @throws RegexCompileError
  * @throws HanseError FILTER_TOO_COSTLY

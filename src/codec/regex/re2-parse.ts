@@ -20,7 +20,10 @@ export const re2 = lazy((): typeof Engine =>
 export interface RegexSize {
   /** Number of re2js instructions. A character class counts as one. */
   readonly states: number
-  /** An upper estimate of the instructions of C++ RE2, which compiles a character class to ranges of UTF-8 bytes. */
+  /**
+   * An upper bound on the number of instructions that C++ RE2 would generate. C++ RE2 compiles each character class to
+   * ranges of UTF-8 bytes.
+   */
   readonly byteStates: number
 }
 
@@ -95,7 +98,10 @@ function parseSteps(pattern: string): number {
   return steps
 }
 
-/** A node of the simplified syntax tree of re2js. The copies of a repetition share one node. */
+/**
+ * A node of the simplified syntax tree of re2js. When a repetition is expanded, all copies of the repeated expression
+ * share one node.
+ */
 interface SyntaxNode {
   readonly op: number
   readonly subs: readonly SyntaxNode[]

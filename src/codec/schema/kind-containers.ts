@@ -4,7 +4,7 @@
  */
 import { checkNestingDepth, type Json, type Kind, setKey, throwJsonTypeError } from './kind.ts'
 
-/** A list; nil is null. */
+/** Codec for a list. Go's nil slice is represented as null. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   return {
     kindName: `list of ${item.kindName}`,
@@ -34,7 +34,10 @@ export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   }
 }
 
-/** A map with string keys; nil is null. Encoding sorts the keys, and decoding preserves their order. */
+/**
+ * Codec for a map with string keys. Go's nil map is represented as null. Encoding sorts the keys, and decoding
+ * preserves their order.
+ */
 export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> {
   return {
     kindName: `map of ${item.kindName}`,
@@ -78,7 +81,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
   }
 }
 
-/** A pointer: nil is null. */
+/** Codec for a Go pointer. A nil pointer is represented as null. */
 export function pointer<T>(target: Kind<T>): Kind<T | null> {
   return {
     kindName: target.kindName,

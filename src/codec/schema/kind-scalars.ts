@@ -44,7 +44,7 @@ function numberKind(kindName: string, read: (reader: MsgpackReader) => number, i
 }
 
 export const int = numberKind('int', (reader) => reader.int(), true)
-/** Unsigned and below 2^53: ports, indexes, Lamport times. */
+/** Codec for an unsigned integer below 2^53, such as a port, an index or a Lamport time. */
 export const uint = numberKind('uint', (reader) => reader.uint(), true)
 export const float = numberKind('float64', (reader) => reader.float(), false)
 
@@ -92,7 +92,7 @@ declare global {
   }
 }
 
-/** An integer beyond 2^53 as JSON text. */
+/** Wraps the digits of an integer beyond 2^53 so that JSON.stringify emits them verbatim as a number. */
 export function rawJson(text: string): Json {
   return JSON.rawJSON === undefined ? Number(text) : JSON.rawJSON(text)
 }

@@ -93,7 +93,7 @@ function jsonForm(fields: Fields) {
 /** Declares a struct. List the fields in JSON order; on the wire they are sorted by name. */
 export function struct<F extends Fields>(name: string, declared: F): Struct<Shape<F>> {
   type T = Shape<F>
-  // A field's kind is looked up by field name, so value and kind always match.
+  // Widening the type is safe: each field's codec is looked up by field name, so it always matches the field's value.
   const fields: Fields = declared
   const entries = Object.entries(fields)
   // Copying a template is faster than building each record. All records share the template's values, so those values
@@ -104,7 +104,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
     // hundred times slower to copy.
     return { ...values }
   })
-  // Lazy, because a process declares hundreds of types and uses only a few.
+  // Computed lazily, because a process declares hundreds of struct types and uses only a few.
   const wire = lazy(() => wireForm(fields, template()))
   const json = lazy(() => jsonForm(fields))
 
@@ -142,8 +142,8 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
       const { all, byName } = wire()
       let expected = 0
       for (let i = 0; i < count; i++) {
-        // Senders write fields in this same order, so a field name can usually be compared with the expected name as
-        // bytes, without being decoded.
+        // Senders write fields in the same order as `all`, so an incoming field name can usually be compared with the
+        // expected name as bytes, without being decoded.
         const next = all[expected]
         const entry = next !== undefined && reader.consumeIfNext(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()

@@ -42,7 +42,7 @@ export type ACLTokenGetRequest = ReturnType<typeof ACLTokenGetRequest.of>
 /** Deletes the token with this accessor ID. */
 export const ACLTokenDeleteRequest = struct('ACLTokenDeleteRequest', { ...write, TokenID: string })
 export type ACLTokenDeleteRequest = ReturnType<typeof ACLTokenDeleteRequest.of>
-/** Lists all tokens, or only those that are linked to the policy, role, auth method or service. */
+/** Lists all tokens, or only the tokens linked to a given policy, role, auth method or service. */
 export const ACLTokenListRequest = struct('ACLTokenListRequest', {
   ...read,
   IncludeLocal: bool,
@@ -219,7 +219,10 @@ export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>
 export const ACLLogoutRequest = struct('ACLLogoutRequest', write)
 export type ACLLogoutRequest = ReturnType<typeof ACLLogoutRequest.of>
 
-/** Creates the initial management token. Its secret is `BootstrapSecret`, or is generated if that is empty. */
+/**
+ * Creates the initial management token. The token's secret is `BootstrapSecret`, or a generated value if
+ * `BootstrapSecret` is empty.
+ */
 export const ACLInitialTokenBootstrapRequest = struct('ACLInitialTokenBootstrapRequest', {
   ...read,
   BootstrapSecret: string,

@@ -52,7 +52,10 @@ const ttl: Kind<number> = withJson(ttlNs, {
 export const ACLLink = struct('ACLLink', { ID: jsonOmitEmpty(string), Name: jsonOmitEmpty(string) })
 export type ACLLink = ReturnType<typeof ACLLink.of>
 
-/** Grants permission to register a service and its sidecar, in the listed datacenters or in all. */
+/**
+ * Grants permission to register a service and its sidecar, in the listed datacenters or, if none are listed, in all
+ * datacenters.
+ */
 export const ACLServiceIdentity = struct('ACLServiceIdentity', {
   ServiceName: string,
   Datacenters: jsonOmitEmpty(list(string)),
@@ -159,7 +162,7 @@ const authMethodFields = {
   DisplayName: jsonOmitEmpty(string),
   Description: string,
   MaxTokenTTL: jsonOmitEmpty(ttl),
-  /** `local` (also empty) or `global`. */
+  /** Either `local` or `global`. An empty value means `local`. */
   TokenLocality: jsonOmitEmpty(string),
 }
 

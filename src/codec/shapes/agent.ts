@@ -10,7 +10,10 @@ import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, wi
 import { ConnectProxyConfig, Locality, ServiceAddress, ServicePort, Weights } from './catalog.ts'
 import { waitNs } from './common.ts'
 
-/** Nanoseconds. JSON uses a string with a unit, or a number of nanoseconds. Errors use Go's wording. */
+/**
+ * A duration in nanoseconds. In JSON it is a string with a unit, or a number of nanoseconds. Parse errors use Go's
+ * wording.
+ */
 const definitionDuration: Kind<number> = withJson(waitNs, {
   toJson: (value) => `${value}ns`,
   fromJson: (json) => {
@@ -32,7 +35,7 @@ const checkFields = {
   Args: list(string),
   HTTP: string,
   H2PING: string,
-  /** Null if unset, which means true. */
+  /** Null if unset. An unset value is treated as true. */
   H2PINGUseTLS: pointer(bool),
   Header: map(list(string)),
   Method: string,

@@ -74,7 +74,7 @@ export type IndexedNodesWithGateways = ReturnType<typeof IndexedNodesWithGateway
 export const IndexedGatewayServices = struct('IndexedGatewayServices', { Services: list(GatewayService), ...queryMeta })
 export type IndexedGatewayServices = ReturnType<typeof IndexedGatewayServices.of>
 
-/** An instance behind a gateway, with its link to that gateway. */
+/** An instance of a service behind a gateway, together with the mapping between the service and the gateway. */
 export const ServiceInfo = struct('ServiceInfo', {
   Node: pointer(Node),
   Service: pointer(NodeService),

@@ -43,7 +43,7 @@ export type ServiceAddress = ReturnType<typeof ServiceAddress.of>
 /** An instance's weights for SRV records and load balancing, in the passing and warning states. */
 export const Weights = struct('Weights', { Passing: int, Warning: int })
 export type Weights = ReturnType<typeof Weights.of>
-/** The weights of an instance that specifies none. */
+/** The default weights, for an instance that is registered without weights. */
 export const DEFAULT_WEIGHTS: Weights = Object.freeze(Weights.of({ Passing: 1, Warning: 1 }))
 
 /** A named port of a multi-port service. */

@@ -6,7 +6,7 @@ import { codecError } from '../errors.ts'
 import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJson } from '../schema/schema.ts'
 import { durationNs } from './common.ts'
 
-/** Nanoseconds. JSON uses "10s" or a number of nanoseconds. */
+/** A duration in nanoseconds. In JSON it is a string such as "10s", or a number of nanoseconds. */
 export const jsonDuration: Kind<Nanoseconds> = withJson(durationNs, {
   toJson: formatDuration,
   fromJson: (json, path, options) => {

@@ -60,7 +60,8 @@ export const ApiGateway = record('APIGatewayConfigEntry', {
 })
 export type ApiGateway = ReturnType<typeof ApiGateway.of>
 /**
- * A map keyed by service name. On the wire each key is itself a map, `{Name}`; in JSON and in memory it is a string.
+ * A map keyed by service name. On the wire each key is itself a map, `{Name}`. In JSON and in memory each key is a
+ * string.
  */
 const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> | null> = {
   ...map(list(Reference)),

@@ -157,9 +157,11 @@ const intentionRequest = struct('IntentionRequest', {
   CAS: wireOmitEmpty(bool),
 })
 /**
- * Creates, updates or deletes an intention, depending on `Op`. A server that does not support source datacenters would
- * apply a datacenter-specific change to the intention for all datacenters. Such a change is therefore sent with an
- * invalid `Op`, which that server rejects, and the real operation goes in `OpWithDatacenter`.
+ * Creates, updates or deletes an intention, depending on `Op`.
+ *
+ * A server that does not support source datacenters would ignore the source datacenter and modify the intention that
+ * applies to all datacenters. To make such a server reject a datacenter-specific change, the change is sent with an
+ * invalid `Op`, and the real operation goes in `OpWithDatacenter`.
  */
 export const IntentionRequest = withLegacyForm(intentionRequest, {
   field: 'Op',

@@ -164,7 +164,7 @@ const requestBody = (kind: string) =>
   struct('ConfigEntryRequest', { Op: string, Datacenter: string, Entry: entryOf(kind), Token: string })
 
 export interface ConfigEntryRequest {
-  /** Separate from the entry, because `Entry` is null for an unknown kind. */
+  /** The entry's kind. It is a separate field because `Entry` is null for an unknown kind. */
   readonly Kind: string
   readonly Op: string
   readonly Datacenter: string

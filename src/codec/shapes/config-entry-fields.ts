@@ -18,7 +18,10 @@ export interface ReadProblems {
   readonly errors: string[]
 }
 
-/** Makes these codecs collect problems and continue instead of throwing at the first one. */
+/**
+ * Read options that make the codecs in this file collect decoding problems and continue, instead of throwing at the
+ * first problem.
+ */
 export interface LenientReadOptions extends JsonReadOptions {
   readonly problems: ReadProblems
 }
@@ -127,7 +130,9 @@ export const float32: Kind<number> = {
   toJson: shortestFloat32,
 }
 
-/** The shortest decimal that is the same 32-bit float: 100.001, never 100.00099945068359. */
+/**
+ * Returns the shortest decimal that rounds to the same 32-bit float as `value`: 100.001 rather than 100.00099945068359.
+ */
 export function shortestFloat32(value: number): number {
   for (let digits = 1; digits < 9; digits++) {
     const short = Number(value.toPrecision(digits))
@@ -257,7 +262,10 @@ function withoutNull(json: unknown): unknown {
   return out
 }
 
-/** An entry's `Kind` field. It appears in JSON and, for most kinds, on the wire, where some clients leave it empty. */
+/**
+ * Codec for a config entry's `Kind` field. The field appears in JSON and, for most kinds, in msgpack. Some clients
+ * leave it empty in msgpack.
+ */
 export function constant<K extends string>(value: K): Kind<K> {
   return {
     kindName: 'string',

@@ -22,7 +22,8 @@ import {
 import { queryMeta, raftIndex } from './common.ts'
 
 /**
- * A CA root and the intermediates that chain to it. `SigningCert` and `SigningKey` are always empty between servers.
+ * A CA root and the intermediates that chain to it. `SigningCert` and `SigningKey` are always empty in messages between
+ * servers.
  */
 export const CARoot = struct('CARoot', {
   /** SHA-1 of the certificate, lower-case hex with colons. */
@@ -64,7 +65,10 @@ export const IndexedCARoots = struct('IndexedCARoots', {
 })
 export type IndexedCARoots = ReturnType<typeof IndexedCARoots.of>
 
-/** Request to an agent to authorize a connection to `Target` from a client whose certificate has this URI. */
+/**
+ * Asks an agent to authorize a connection to the `Target` service. The client is identified by the URI SAN of its
+ * certificate.
+ */
 export const ConnectAuthorizeRequest = struct('ConnectAuthorizeRequest', {
   Target: string,
   ClientCertURI: string,

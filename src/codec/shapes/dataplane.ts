@@ -33,7 +33,10 @@ export const EnvoyBootstrapRequest = message({
   Namespace: text(5),
   ProxyID: text(6),
 })
-/** `Config` is a google.protobuf.Struct; `AccessLogs` are Envoy's messages as JSON. */
+/**
+ * Response with the parameters for an Envoy bootstrap. `Config` is a google.protobuf.Struct, and `AccessLogs` holds
+ * Envoy access log configurations as JSON.
+ */
 export const EnvoyBootstrapResponse = message({
   Service: text(2),
   Namespace: text(3),
@@ -56,7 +59,7 @@ export const GrpcLoginRequest = message({
 export const GrpcLoginResponse = message({ Token: nested(1, message({ AccessorID: text(1), SecretID: text(2) })) })
 export const GrpcLogoutRequest = message({ Token: text(1), Datacenter: text(2) })
 
-/** `Protocol` is 1 for TCP and 2 for UDP. Over UDP, an oversized answer is truncated. */
+/** A DNS query sent over gRPC. `Protocol` is 1 for TCP and 2 for UDP. With UDP, an oversized answer is truncated. */
 export const GrpcDnsRequest = message({ Message: encoded(1), Protocol: count(2) })
 export const GrpcDnsResponse = message({ Message: encoded(1) })
 

@@ -44,10 +44,10 @@ const RetryPolicy = record('RetryPolicy', {
 /** The retry policy for an extension's failed calls. */
 export type ExtensionRetryPolicy = ReturnType<typeof RetryPolicy.of>
 
-/** `builtin/lua` */
+/** Arguments of the `builtin/lua` extension. */
 export const LuaArguments = record('lua', { ProxyType: text, ListenerType: text, Listener: text, Script: text })
 
-/** `builtin/ext-authz` */
+/** Arguments of the `builtin/ext-authz` extension. */
 export const ExtAuthzArguments = record('ext-authz', {
   ProxyType: text,
   ListenerType: text,
@@ -88,7 +88,7 @@ export const ExtAuthzArguments = record('ext-authz', {
 })
 export type ExtAuthzArguments = ReturnType<typeof ExtAuthzArguments.of>
 
-/** `builtin/http/localratelimit` */
+/** Arguments of the `builtin/http/localratelimit` extension. */
 export const LocalRateLimitArguments = record('localratelimit', {
   ProxyType: text,
   MaxTokens: pointer(lenientUint),
@@ -99,7 +99,7 @@ export const LocalRateLimitArguments = record('localratelimit', {
 })
 export type LocalRateLimitArguments = ReturnType<typeof LocalRateLimitArguments.of>
 
-/** `builtin/wasm` */
+/** Arguments of the `builtin/wasm` extension. */
 export const WasmArguments = record('wasm', {
   ProxyType: text,
   Protocol: text,
@@ -125,7 +125,7 @@ export const WasmArguments = record('wasm', {
 })
 export type WasmArguments = ReturnType<typeof WasmArguments.of>
 
-/** `builtin/aws/lambda` */
+/** Arguments of the `builtin/aws/lambda` extension. */
 export const LambdaArguments = record('lambda', {
   ProxyType: text,
   ARN: text,
@@ -135,7 +135,7 @@ export const LambdaArguments = record('lambda', {
 })
 export type LambdaArguments = ReturnType<typeof LambdaArguments.of>
 
-/** `builtin/otel-access-logging` */
+/** Arguments of the `builtin/otel-access-logging` extension. */
 export const OtelAccessLoggingArguments = record('otel-access-logging', {
   ProxyType: text,
   ListenerType: text,
@@ -165,7 +165,7 @@ const PropertyPatch = record('Patch', {
 })
 /** One patch to the Envoy resources that a filter selects. */
 export type PropertyPatch = ReturnType<typeof PropertyPatch.of>
-/** `builtin/property-override` */
+/** Arguments of the `builtin/property-override` extension. */
 export const PropertyOverrideArguments = record('property-override', {
   ProxyType: text,
   Debug: lenientBool,

@@ -59,7 +59,7 @@ export const EtcdDelete = message({ key: text(1), rangeEnd: text(2) })
 const EtcdDeleteReply = message({ header: optional(1, EtcdHeader), deleted: count(2) })
 
 export const ETCD_COMPARE = { createRevision: 1, modRevision: 2, value: 3 } as const
-/** The `result` value for less-than. 0 means equal. */
+/** The value of a comparison's `result` field that means "less than". The value 0 means "equal". */
 export const ETCD_COMPARE_LESS = 2
 /** A transaction condition on a key or a key range. */
 export const EtcdCompare = message({

@@ -18,8 +18,8 @@ export const FederationState = struct('FederationState', {
   UpdatedAt: time,
   PrimaryModifyIndex: uint,
   /**
-   * Hanse extension: the servers that reported this state. They are used to distinguish two datacenters with the same
-   * name.
+   * Hanse extension: the servers that reported this state. The list is used to distinguish two datacenters with the
+   * same name.
    */
   Servers: wireOnly(wireOmitEmpty(list(ReportingServer))),
   /**
@@ -31,7 +31,7 @@ export const FederationState = struct('FederationState', {
 export type FederationState = ReturnType<typeof FederationState.of>
 
 /**
- * Maps the IDs of this datacenter's policies and roles to the IDs that they received when they were copied to a primary
+ * Maps local policy and role IDs to the new IDs that those objects were assigned when they were copied to a primary
  * datacenter. Objects whose ID did not change are omitted.
  */
 export const CopiedAclIds = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
@@ -45,8 +45,8 @@ export type CopiedAclIds = ReturnType<typeof CopiedAclIds.of>
 export const FollowedPrimary = struct('FollowedPrimary', {
   Datacenter: string,
   /**
-   * The primary's cluster ID, which is generated once and is part of the mesh's trust domain. Empty until the ID has
-   * first been replicated.
+   * The primary's cluster ID, which is generated once and is part of the mesh's trust domain. Empty until this
+   * datacenter first replicates the ID from the primary.
    */
   ClusterID: string,
   /**
@@ -55,9 +55,10 @@ export const FollowedPrimary = struct('FollowedPrimary', {
   Offered: string,
   OfferedAt: time,
   /**
-   * Hanse extension: `DataSet` and `DataOrigin` identify the confirmed primary's store (see IndexedCARoots). The data
-   * origin of a primary that awaits confirmation is recorded too. The cluster ID alone is not enough, because a rebuilt
-   * cluster can be configured with the old ID. `DataOrigin` is empty until the primary reports it.
+   * Hanse extension: `DataSet` and `DataOrigin` identify the store of the confirmed primary datacenter (see
+   * IndexedCARoots). The cluster ID alone is not enough, because a rebuilt cluster can be configured with the old ID.
+   * `DataOrigin` is empty until the primary reports a value. If a rebuilt primary awaits confirmation, its data origin
+   * is recorded as well.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
@@ -68,8 +69,9 @@ export const FollowedPrimary = struct('FollowedPrimary', {
    */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
   /**
-   * Hanse extension: the ACL objects that this datacenter has copied to the primary. Refers to the primary that awaits
-   * confirmation if there is one, and otherwise to the confirmed primary. Null if unknown.
+   * Hanse extension: the ACL objects that this datacenter has copied to the primary, or null if unknown. If a rebuilt
+   * primary awaits confirmation, these are the objects copied to the rebuilt primary. Otherwise they are the objects
+   * copied to the confirmed primary.
    */
   Copies: wireOnly(pointer(CopiedAclIds)),
   ...raftIndex,
@@ -78,7 +80,7 @@ export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>
 
 /**
  * Hanse extension: a fencing token for replication. A server writes this record before it starts replicating from the
- * primary. The server that was replicating until then sees the change and stops writing.
+ * primary. The server that was previously replicating sees the record change and stops writing.
  */
 export const ReplicationTerm = struct('CopyingTerm', { Number: uint, ...raftIndex })
 export type ReplicationTerm = ReturnType<typeof ReplicationTerm.of>
@@ -90,7 +92,7 @@ export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {
   /** Whether to first copy the objects created in this datacenter to the primary. */
   Keep: bool,
   Token: string,
-  /** The token for requests to the primary, if the primary does not know `Token`. */
+  /** The ACL token for requests to the primary datacenter. Needed only if `Token` is not valid in the primary. */
   PrimaryToken: wireOmitEmpty(string),
 })
 export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>

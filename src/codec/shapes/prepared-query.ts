@@ -103,8 +103,8 @@ export const PreparedQueryExecuteRequest = struct('PreparedQueryExecuteRequest',
   Limit: int,
   Connect: bool,
   /**
-   * The client's address, and the node from which distances are measured for sorting. The node overrides the query's
-   * `Near`.
+   * The client's address, and the node from which distances are measured for sorting. If a node is set here, it
+   * overrides the query's `Near` field.
    */
   Source: QuerySource,
   /** The agent that received the request, which `Near` can refer to as `_agent`. */

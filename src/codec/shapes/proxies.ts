@@ -21,9 +21,9 @@ export type ProxyCluster = ReturnType<typeof ProxyCluster.of>
 
 /** One upstream, as sent to a proxy. */
 export const ProxyUpstream = struct('ProxyUpstream', {
-  /** Such as `api` or `api?dc=dc2`. */
+  /** The upstream's ID, such as `api` or `api?dc=dc2`. */
   ID: string,
-  /** "address:port", or the path of a Unix socket. */
+  /** The listener address, as host:port or the path of a Unix socket. */
   Listener: string,
   Clusters: list(ProxyCluster),
 })
@@ -44,7 +44,7 @@ export const ProxyStatus = struct('ProxyStatus', {
   Server: string,
   /** When the proxy connected, in RFC 3339. */
   Since: string,
-  /** When the proxy's certificate expires, in RFC 3339. Empty if it has none. */
+  /** When the proxy's certificate expires, in RFC 3339. Empty if the proxy has no certificate. */
   CertificateEnds: string,
   Upstreams: list(ProxyUpstream),
   Refusals: list(ProxyNack),

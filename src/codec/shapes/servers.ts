@@ -49,7 +49,10 @@ export const AutopilotConfig = struct('AutopilotConfiguration', {
 })
 export type AutopilotConfig = ReturnType<typeof AutopilotConfig.of>
 
-/** Changes the settings of autopilot; with `CAS` only if they have not changed since `ModifyIndex`. */
+/**
+ * Updates the autopilot configuration. With `CAS`, the update succeeds only if the stored configuration is still at the
+ * given `ModifyIndex`.
+ */
 export const AutopilotSetConfigRequest = struct('AutopilotSetConfigRequest', {
   Datacenter: string,
   Config: AutopilotConfig,
@@ -191,7 +194,7 @@ const ReplicatedTypeStatus = struct('ReplicatedTypeStatus', {
   LastSuccessWallMs: uint,
   LastErrorWallMs: uint,
   LastError: string,
-  /** Start of the current run of consecutive failures. */
+  /** When the current series of consecutive failures began. */
   FailingSinceWallMs: uint,
   /** Records that could not be replicated, each with the reason. */
   Unreadable: list(string),

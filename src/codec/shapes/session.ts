@@ -58,7 +58,7 @@ export const SessionRequest = struct('SessionRequest', {
 })
 export type SessionRequest = ReturnType<typeof SessionRequest.of>
 
-/** Reads or renews a session. Consul agents send the session ID in both ID fields. */
+/** Reads or renews a session. The request has two fields for the session ID, and Consul agents set both. */
 export const SessionSpecificRequest = struct('SessionSpecificRequest', {
   Datacenter: string,
   SessionID: string,

@@ -10,7 +10,7 @@ export const IntentionDecisionSummary = struct('IntentionDecisionSummary', {
   Allowed: bool,
   /** Whether the decision depends on L7 permissions. */
   HasPermissions: bool,
-  /** The external system that manages the deciding intention: "kubernetes", or empty. */
+  /** The external system that manages the matching intention: "kubernetes", or empty. */
   ExternalSource: string,
   /** Whether the intention names both services exactly, without a wildcard. */
   HasExact: bool,

@@ -19,7 +19,10 @@ export type OperatorUsageRequest = ReturnType<typeof OperatorUsageRequest.of>
 export const ServiceUsage = struct('ServiceUsage', {
   Services: int,
   ServiceInstances: int,
-  /** By kind: "connect-proxy", "mesh-gateway" and others; "connect-native" for services that need no proxy. */
+  /**
+   * Instance counts by service kind, such as "connect-proxy" or "mesh-gateway". Services that need no proxy are counted
+   * under "connect-native".
+   */
   ConnectServiceInstances: map(int),
   BillableServiceInstances: int,
   Nodes: int,

@@ -25,7 +25,10 @@ export const AssignServiceManualVIPsRequest = struct('AssignServiceManualVIPsReq
   ...queryOptions,
 })
 export type AssignServiceManualVIPsRequest = ReturnType<typeof AssignServiceManualVIPsRequest.of>
-/** Reports whether the service is in the mesh, and from which other services the virtual IPs were unassigned. */
+/**
+ * Response to AssignServiceManualVIPsRequest. Reports whether the service is in the mesh, and lists the other services
+ * that previously held the assigned virtual IPs.
+ */
 export const AssignServiceManualVIPsResponse = struct('AssignServiceManualVIPsResponse', {
   Found: bool,
   UnassignedFrom: list(PeeredServiceName),
@@ -50,7 +53,7 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   Destination: pointer(DestinationConfig),
   /**
    * For an external destination, the create index of its service-defaults entry; otherwise, the create index of the
-   * virtual IP. If several upstreams claim an address, the oldest wins.
+   * virtual IP. If several upstreams claim the same address, the upstream with the lowest index wins.
    */
   CreateIndex: wireOmitEmpty(raftIndex.CreateIndex),
 })

@@ -44,15 +44,15 @@ export const SIGNATURE_OID = {
   rsa: { sha256: '1.2.840.113549.1.1.11', sha384: '1.2.840.113549.1.1.12', sha512: '1.2.840.113549.1.1.13' },
 } as const
 
-/** Tags of the alternative names of RFC 5280 §4.2.1.6. */
+/** The DER tags of the subject alternative name (SAN) types (RFC 5280 §4.2.1.6). */
 export const NAME_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
 
 /** An empty Name, the subject of the mesh's leaf and intermediate certificates. */
 export const EMPTY_NAME = derSequence()
 
 /**
- * Encodes an X.509 Name with only a common name. The mesh CA encodes it as PrintableString, and the `tls` CLI commands
- * as UTF8String.
+ * Encodes an X.509 Name with only a common name. The mesh CA encodes the common name as a PrintableString, whereas the
+ * `tls` CLI commands use a UTF8String.
  */
 export function distinguishedName(commonName: string, tag: number = DER_TAG.utf8String): Buffer {
   const pair = derSequence(derOid(OID.commonName), derValue(tag, Buffer.from(commonName)))
@@ -88,7 +88,7 @@ export interface AlternativeNames {
   readonly uris?: readonly string[]
 }
 
-/** Encodes the value of a subjectAltName extension. Returns undefined if there are no names. */
+/** Encodes the value of a subjectAltName extension. Returns undefined if there are no SANs. */
 export function alternativeNames(options: AlternativeNames): Buffer | undefined {
   const names = (options.dnsNames ?? []).map((dns) => derValue(NAME_TAG.dns, asciiName('DNS name', dns)))
   for (const uri of options.uris ?? []) names.push(derValue(NAME_TAG.uri, asciiName('URI', uri)))
@@ -110,12 +110,12 @@ export function keyIdentifier(publicKey: KeyObject): Buffer {
     .digest()
 }
 
-/** Encodes the extension that identifies the certificate's own key. */
+/** Encodes the Subject Key Identifier extension. */
 export function subjectKeyIdExtension(id: Buffer): Buffer {
   return extension(OID.subjectKeyId, false, derValue(DER_TAG.octetString, id))
 }
 
-/** Encodes the extension that identifies the issuer's key. */
+/** Encodes the Authority Key Identifier extension, which identifies the issuer's key. */
 export function authorityKeyIdExtension(id: Buffer): Buffer {
   return extension(OID.authorityKeyId, false, derSequence(derValue(0x80, id)))
 }
@@ -151,7 +151,7 @@ export function signedPem(label: string, content: Buffer, signer: KeyObject, dig
 
 /** The contents of a certificate, without the signature. */
 export interface CertificateBody {
-  /** Big-endian, positive. */
+  /** The serial number, as a positive big-endian integer. */
   readonly serial: Uint8Array
   readonly issuer: Buffer
   readonly subject: Buffer
@@ -161,7 +161,7 @@ export interface CertificateBody {
   readonly extensions: readonly Buffer[]
 }
 
-/** The bytes that are signed (TBSCertificate). */
+/** Encodes the TBSCertificate, the part of a certificate that is signed. */
 export function certificateContent(body: CertificateBody, algorithm: Buffer): Buffer {
   return derSequence(
     derValue(0xa0, derInteger(Buffer.from([2]))),

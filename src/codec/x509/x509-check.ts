@@ -12,14 +12,17 @@ import { type CertificateSummary, certificatesFromPem, privateKeyFromPem, summar
 export interface PemIdentity {
   readonly caPem: string
   readonly certPem: string
-  /** A secret. */
+  /** The private key, which is a secret. */
   readonly keyPem: string
 }
 
-/** The requirements for an identity, and the names to use for its parts in errors. */
+/**
+ * The requirements that a TLS identity must meet, and the labels that error messages use for its CA, certificate and
+ * key.
+ */
 export interface IdentityCheck {
   readonly nowMs: number
-  /** Names that the certificate must cover, such as `server.dc1.consul`. */
+  /** Host names that the certificate's SANs must match, such as `server.dc1.consul`. */
   readonly names?: readonly string[]
   /** File or setting names for the three PEM texts, used in errors. */
   readonly sources?: { readonly ca: string; readonly cert: string; readonly key: string }
@@ -50,7 +53,7 @@ function chainsTo(
   return false
 }
 
-/** Whether a certificate's name (possibly `*.server.dc1.consul`) covers a host name. */
+/** Whether a DNS SAN, which may be a wildcard such as `*.server.dc1.consul`, matches a host name. */
 export function nameCovers(pattern: string, host: string): boolean {
   const [a, b] = [pattern.toLowerCase(), host.toLowerCase()]
   if (a === b) return true

@@ -1,5 +1,6 @@
 /**
- * Checks the constraints that a CA certificate imposes on its chain. Node checks them only during a TLS handshake.
+ * Checks the constraints that a CA certificate imposes on its chain. Node.js checks these constraints only during a TLS
+ * handshake.
  *
  * Source: RFC 5280 §4.2.1.9, §4.2.1.10, §4.2.1.12, §6.1.
  */
@@ -8,7 +9,7 @@ import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
 import { OID } from './x509-build.ts'
 import { certificateExtensions, summarizeCertificate } from './x509-read.ts'
 
-/** Extensions that TLS libraries process. Any other critical extension makes them reject the chain. */
+/** Extensions that TLS libraries recognize. TLS libraries reject a chain that contains any other critical extension. */
 const KNOWN_EXTENSIONS = [
   OID.keyUsage,
   OID.subjectAltName,

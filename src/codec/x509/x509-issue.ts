@@ -24,7 +24,10 @@ import {
 import { x509Error } from './x509-errors.ts'
 import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x509-read.ts'
 
-/** digitalSignature, keyCertSign, cRLSign (RFC 5280 §4.2.1.3, first bit first). */
+/**
+ * The key usage of a CA: digitalSignature, keyCertSign and cRLSign (RFC 5280 §4.2.1.3; bit 0 is the most significant
+ * bit).
+ */
 const CA_KEY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
 /** digitalSignature, keyEncipherment, dataEncipherment, keyAgreement. */
 const LEAF_KEY_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
@@ -42,7 +45,7 @@ export interface MeshCertificate extends AlternativeNames {
   /** `authority` marks a CA certificate. A CA with `maxPathLength` 0 can sign only leaf certificates. */
   readonly use: { readonly authority: true; readonly maxPathLength?: number } | { readonly authority: false }
   readonly uris: readonly string[]
-  /** Whether the SAN extension is critical, which is required if the subject is empty. */
+  /** Whether the SAN extension is marked critical. It must be critical if the subject is empty. */
   readonly urisCritical: boolean
 }
 

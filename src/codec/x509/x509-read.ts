@@ -57,7 +57,7 @@ function readCertificate(block: string, source: string): X509Certificate {
   } catch (error) {
     throw x509Error('X509_BAD_CERTIFICATE', { source, reason: cryptoErrorMessage(error) })
   }
-  // OpenSSL accepts any bytes as a timestamp, and all later checks rely on valid dates.
+  // Validate the dates here, because OpenSSL accepts any bytes as a timestamp and all later checks rely on valid dates.
   const { notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   if (Number.isNaN(notBeforeMs) || Number.isNaN(notAfterMs)) {
     throw x509Error('X509_BAD_CERTIFICATE', { source, reason: 'invalid validity dates' })
@@ -102,7 +102,10 @@ export interface CertificateSummary {
   readonly serial: string
 }
 
-/** Splits `DNS:a, IP Address:1.2.3.4, URI:"quoted, text"` as Node prints it. */
+/**
+ * Extracts the SANs of one type from the subjectAltName string of Node.js, such as `DNS:a, IP Address:1.2.3.4,
+ * URI:"quoted, text"`.
+ */
 function alternativeNames(text: string, kind: string): string[] {
   const found: string[] = []
   for (const match of text.matchAll(/(?:^|, )([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,]*)/g)) {
@@ -121,8 +124,8 @@ function unquoted(text: string): string {
 }
 
 /**
- * Returns NaN for an invalid time. Validity is checked on the text, because for an invalid time the runtime's Date
- * holds an uninitialized value.
+ * Returns the timestamp of `date`, or NaN if the time is invalid. Validity is determined from `text`, because for an
+ * invalid time Node.js leaves `date` with an uninitialized value.
  */
 function timeOf(text: string, date: Date): number {
   return Number.isNaN(Date.parse(text)) ? Number.NaN : date.getTime()
@@ -145,7 +148,7 @@ export function summarizeCertificate(certificate: X509Certificate): CertificateS
   }
 }
 
-/** The fields of a CA certificate that are copied into the certificates that it signs. */
+/** The fields that a CA copies from its own certificate into the certificates that it signs. */
 export interface RawSubjectAndKeyIds {
   /** The subject's Name including tag and length, as needed for an issuer field. */
   readonly subject: Buffer
@@ -173,7 +176,7 @@ function contentOf(der: Buffer): DerItem[] {
 
 /** One extension of a certificate. */
 export interface RawExtension {
-  /** In DER, with tag and length. */
+  /** The extension's OID in DER, including tag and length. */
   readonly oid: Buffer
   readonly critical: boolean
   readonly value: Buffer

@@ -2,7 +2,7 @@
  * Creates and parses certificate signing requests (CSRs, PKCS #10).
  *
  * A CSR is accepted only after its signature is verified with the key it contains (proof of possession). Verification
- * is not authorization: ca/ decides which names the requester may have.
+ * is not authorization: the code in ca/ decides which SANs the requester may have.
  *
  * Source: RFC 2986, RFC 2985 §5.4.2; docs/protocol/federation.md §9.
  */
@@ -34,7 +34,7 @@ const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 
 /** The contents of a CSR to create. The subject is always empty, because mesh identities are URIs. */
 export interface RequestOptions extends AlternativeNames {
-  /** A secret. Only the public key is included in the CSR. */
+  /** The private key, which is a secret. Only the public key is included in the CSR. */
   readonly key: KeyObject
   /** Request a CA certificate. */
   readonly authority?: boolean

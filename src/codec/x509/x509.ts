@@ -33,13 +33,13 @@ const DAY_MS = 86_400_000
 /** Certificates are backdated to tolerate clock skew between the issuing machine and the others. */
 const BACKDATE_MS = 60_000
 
-/** Key usage bits as RFC 5280 §4.2.1.3 numbers them, first bit first. */
+/** Key usage bits as defined in RFC 5280 §4.2.1.3. Bit 0 is the most significant bit. */
 const KEY_USAGE = { ca: Buffer.from([0b1000_0110]), leaf: Buffer.from([0b1010_0000]) }
 
 /** A certificate and its private key as PEM. */
 export interface PemPair {
   readonly certPem: string
-  /** SEC 1 or PKCS #8 text. A secret: key files have mode 0600. */
+  /** The private key in SEC 1 or PKCS #8 format. It is a secret, so key files are written with mode 0600. */
   readonly keyPem: string
 }
 
@@ -49,14 +49,14 @@ export interface CertificateAuthorityOptions {
   readonly days?: number
   /** The DNS domain (`consul`) that the CA is restricted to if `nameConstraint` is set. */
   readonly domain?: string
-  /** Adds the URI name `spiffe://<clusterId>.consul`. */
+  /** Adds the URI SAN `spiffe://<clusterId>.consul`. */
   readonly clusterId?: string
   /** Restricts the CA to the domain, localhost and `additionalNameConstraints`. */
   readonly nameConstraint?: boolean
   readonly additionalNameConstraints?: readonly string[]
 }
 
-/** Options for a new certificate: its issuer, names and validity. */
+/** Options for a new certificate: its issuer, common name, SANs and validity. */
 export interface CertificateOptions {
   readonly ca: PemPair
   readonly commonName: string
@@ -82,7 +82,7 @@ function validity(days: number, clock: Clock): { notBeforeMs: number; notAfterMs
   return { notBeforeMs: now - BACKDATE_MS, notAfterMs: now + days * DAY_MS }
 }
 
-/** 128 random bits, positive. */
+/** Generates a positive, random 128-bit serial number. */
 function newSerial(random: Random): Buffer {
   const bytes = random.bytes(16)
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40

@@ -23,7 +23,7 @@ import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
 import { type EtcdHeader, type EtcdMethod, status as statusMethod } from './methods.ts'
 
-/** Timeout of the first attempt, after which the next member is tried. It doubles with each attempt. */
+/** Timeout of the first attempt, after which the next member is tried. The timeout doubles with each attempt. */
 const ATTEMPT_TIMEOUT_MS = 2_000
 /**
  * Backoff between retries, applied once every member has been tried. It is short because requests are waiting and an
@@ -41,18 +41,21 @@ export interface EtcdIdentity {
   readonly ca?: Buffer
   readonly cert?: Buffer
   readonly key?: Buffer
-  /** The name that the members' certificates must have. Defaults to the endpoint's host. */
+  /** The TLS server name that the members' certificates must match. Defaults to the endpoint's host. */
   readonly serverName?: string
 }
 
 export interface EtcdClientOptions {
-  /** Client URLs, nearest first: "https://10.0.0.1:2379", or "http://…" without an identity. */
+  /**
+   * Client URLs of the etcd members, nearest first, such as "https://10.0.0.1:2379". Without a TLS identity, the URLs
+   * use "http://".
+   */
   readonly endpoints: readonly string[]
   /** Returns the certificates for new connections. */
   readonly identity: () => EtcdIdentity | undefined
   readonly clock: Clock
   readonly random: Random
-  /** A larger response is rejected as soon as its header arrives. */
+  /** Maximum response size. A larger response is rejected as soon as its header arrives. */
   readonly maxReplyBytes?: number
 }
 
@@ -80,7 +83,9 @@ const RETRYABLE_CODES: ReadonlySet<number> = new Set([
   status.ABORTED,
 ])
 
-/** Whether a request failed because its revision has been compacted. It can be retried at a newer revision. */
+/**
+ * Whether a request failed because its revision has been compacted. Such a request can be retried at a newer revision.
+ */
 export function isCompacted(error: unknown): boolean {
   return storeError.is(error, 'STORE_REFUSED') && /compacted/.test(messageOf(error))
 }
@@ -89,11 +94,14 @@ export class EtcdClient {
   readonly #options: EtcdClientOptions
   #members: readonly Member[]
   #current = 0
-  /** The leader in the latest term seen in any response, or undefined if unknown. */
+  /** The etcd leader of the latest Raft term seen in any response, or undefined if unknown. */
   #leader: Member | undefined
   #term = 0
   #closed = false
-  /** The ID of the first cluster contacted, and the highest revision known for it. */
+  /**
+   * The ID of the first etcd cluster that responded, and the highest revision that this cluster is known to have
+   * reached.
+   */
   #cluster: bigint | undefined
   #revision = 0
 
@@ -170,7 +178,7 @@ export class EtcdClient {
     this.#leader = this.#members.find((member) => member === leader)
   }
 
-  /** A new term invalidates the known leader. */
+  /** Records the Raft term of a response. A new term invalidates the known leader. */
   #observeTerm(term: number): void {
     if (term <= this.#term) return
     this.#term = term
@@ -287,7 +295,8 @@ function isRetryable({ code, details }: ServiceError): boolean {
   if (RETRYABLE_CODES.has(code)) return true
   // Backpressure from a member that lags behind in applying its log.
   if (code === status.RESOURCE_EXHAUSTED) return /too many requests/.test(details)
-  // A learner rejects almost all requests. Up to etcd 3.5 it reports UNAVAILABLE instead.
+  // An etcd learner rejects almost all requests with FAILED_PRECONDITION. Up to etcd 3.5, a learner reports UNAVAILABLE
+  // instead.
   return code === status.FAILED_PRECONDITION && /not supported for learner/.test(details)
 }
 
@@ -307,7 +316,7 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
     'grpc.service_config_disable_resolution': 1,
     // The channelz statistics are not used.
     'grpc.enable_channelz': 0,
-    // Proxies set in the environment are meant for internet access.
+    // Ignore HTTP proxy environment variables, which are meant for internet access and not for etcd.
     'grpc.enable_http_proxy': 0,
     ...(identity?.serverName ? { 'grpc.ssl_target_name_override': identity.serverName } : {}),
   }
@@ -330,7 +339,10 @@ function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): C
   return made
 }
 
-/** Makes a member that has lost its leader close the stream instead of going silent. */
+/**
+ * Returns the gRPC metadata that makes an etcd member close the stream when the member loses its leader. Without this
+ * metadata, the stream would stall silently.
+ */
 function requireLeader(): Metadata {
   const metadata = new Metadata()
   metadata.set('hasleader', 'true')

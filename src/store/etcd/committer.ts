@@ -2,9 +2,9 @@
  * The write path of the etcd engine: commits batches of transactions sequentially, each exactly once.
  *
  * Every Hanse server has an etcd key that serves as its fencing token. Each batch compares and then rewrites that key.
- * If a response is lost, the same batch is resent. If the first attempt was applied, the comparison fails and the
- * token's value shows that this batch wrote it. After giving up on a batch, the server advances the token before
- * writing anything else, so that the batch cannot be applied late.
+ * If a response is lost, the same batch is resent. If the first attempt was applied, the comparison in the resent batch
+ * fails, and the token's value shows that the first attempt succeeded. After giving up on a batch, the server advances
+ * the token before writing anything else, so that the batch cannot be applied late.
  *
  * Together, the fencing tokens of all servers also show whether anything was committed since a given revision. A
  * transaction that is too large for per-key comparisons uses that check as its only condition (large.ts).
@@ -36,7 +36,7 @@ import {
 export const COMMIT_TIMEOUT_MS = 10_000
 /** Maximum committed batches that may await their watch events while the next batch is sent. */
 const MAX_UNDELIVERED_BATCHES = 8
-/** Errors that every queued transaction would hit too. */
+/** Error codes that fail the whole queue, because every queued transaction would get the same error. */
 const QUEUE_FATAL_CODES = ['STORE_UNREACHABLE', 'STORE_REPLACED', 'STORE_OTHER_ETCD'] as const
 /** Maximum attempts to advance the fencing token when its compare-and-set keeps failing. */
 const MAX_TOKEN_ATTEMPTS = 4
@@ -69,7 +69,9 @@ interface Done {
 type Outcome =
   | Done
   | { readonly kind: 'conflict'; readonly revisions: ReadonlyMap<string, number> }
-  /** Another server committed between reading a large transaction's keys and writing it. */
+  /**
+   * Another server committed after the keys of a large transaction were read and before the transaction was written.
+   */
   | { readonly kind: 'contended' }
 
 export class EtcdCommitter {

@@ -35,9 +35,9 @@ import { discard, sweep, writeDraft } from './replacement.ts'
 import { knownEtcdDefect } from './versions.ts'
 
 /**
- * Records per page during a load. The first limit is for small records, and the second for records of up to 1 MiB each.
- * Pages are limited because an etcd member holds each response in memory twice, even a response that the client then
- * rejects as too large.
+ * Records per page during a load. PAGE_RECORDS applies to small records, and PAGE_LARGE_RECORDS to records of up to 1
+ * MiB each. Pages are limited because an etcd member holds each response in memory twice, even a response that the
+ * client then rejects as too large.
  */
 const PAGE_RECORDS = 250
 const PAGE_LARGE_RECORDS = 16
@@ -48,8 +48,8 @@ const READ_TIMEOUT_MS = 10_000
 /** How long change batches are retained after a load, so that the code that loaded the store has time to subscribe. */
 const LOAD_RETENTION_MS = 1_000
 /**
- * Interval between checks that the change stream is up to date. Shorter than the two seconds of staleness that reads in
- * the default consistency mode tolerate.
+ * Interval between checks that the change stream is up to date. Reads in the default consistency mode tolerate two
+ * seconds of staleness, so the interval is shorter than two seconds.
  */
 const HEARTBEAT_INTERVAL_MS = 1_500
 /** Interval between etcd leader discoveries. */
@@ -201,7 +201,8 @@ class OpenEtcd implements EtcdEngine {
       this.#options.metrics?.count('hanse.store.replaced')
       return { revision }
     } finally {
-      // Delete the replaced generation, or the draft if it was not published: a nearly full etcd has no space for both.
+      // Delete the generation that is no longer needed: the old generation if the draft was published, and otherwise
+      // the draft. A nearly full etcd has no space for both.
       await discard(this.#replacement, draft).catch((error: unknown) => {
         this.#options.log.warn('failed to delete the replaced records, will retry later', { error: messageOf(error) })
       })
@@ -244,7 +245,8 @@ class OpenEtcd implements EtcdEngine {
         page = await this.#read(after === '' ? request : { ...request, key: `${after}\0` })
       } catch (error) {
         if (limit === PAGE_LARGE_RECORDS || !storeError.is(error, 'STORE_REFUSED', 'STORE_UNREACHABLE')) throw error
-        // Large records may follow small ones and exceed the response size limit or the timeout.
+        // Reduce the page size, because a page of large records can follow pages of small records and exceed the
+        // response size limit or the timeout.
         limit = most = PAGE_LARGE_RECORDS
         continue
       }
@@ -267,8 +269,8 @@ class OpenEtcd implements EtcdEngine {
       const { kvs, header } = await this.#read(prefixRange(keys.writers, { keysOnly: true }))
       const revision = header?.revision ?? 0
       if (this.#tracker.hasOwnToken(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
-      // This server's fencing token is missing, so a restore has replaced the generation. The remaining tokens do not
-      // show the latest commit.
+      // This server's fencing token is missing, so a restore has replaced the generation. The latest commit therefore
+      // cannot be determined from the remaining tokens.
       await this.#tracker.verify()
       await watcher.replaced(revision)
     }

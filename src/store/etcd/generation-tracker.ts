@@ -36,7 +36,9 @@ export interface GenerationTrackerOptions {
 
 export class GenerationTracker {
   readonly #options: GenerationTrackerOptions
-  /** Replaced on each new generation and after each resync. */
+  /**
+   * The generation being watched. This object is replaced when a new generation becomes current, and after each resync.
+   */
   #keys: Generation
   #log = new ChangeLog(0)
   #watcher: Watcher | undefined
@@ -84,8 +86,8 @@ export class GenerationTracker {
   }
 
   /**
-   * Starts watching the current generation. Call it under the write lock. `published` is a generation that this engine
-   * has just published.
+   * Starts watching the current generation. Must be called under the write lock. If set, `published` is the generation
+   * that this engine has just published.
    */
   async begin(published?: GenerationRef): Promise<void> {
     const { clock, log } = this.#options
@@ -165,8 +167,8 @@ export class GenerationTracker {
   }
 
   /**
-   * Resolves when subscribers have received everything up to a revision. It has a timeout, because etcd may die after
-   * acknowledging a write and before sending the watch event.
+   * Resolves when subscribers have received all changes up to a revision. The wait has a timeout, because etcd may die
+   * after acknowledging a write and before sending the watch event.
    *
    * @throws STORE_UNREACHABLE on timeout; any error that prevents delivery
    */
@@ -198,7 +200,10 @@ export class GenerationTracker {
     }
   }
 
-  /** Publishes a draft as the current generation and starts watching it. Call it under the write lock. */
+  /**
+   * Publishes a draft as the current generation and starts watching that generation. Must be called under the write
+   * lock.
+   */
   async publish(draft: Draft): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#watchReady = promise
@@ -212,7 +217,7 @@ export class GenerationTracker {
       this.#options.commits().rejectQueued(storeError('STORE_REPLACED', { revision: floor }))
       return floor
     } catch (error) {
-      // The draft may have been published anyway, so look up the current generation.
+      // The draft may have been published despite the error, so look up the current generation.
       this.#watcher?.end(error)
       this.#restartWatch(error)
       throw error

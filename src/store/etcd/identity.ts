@@ -56,7 +56,7 @@ export async function claimPrefix(
     },
     limits,
   )
-  // Another server of this datacenter may have won the race.
+  // Another server of this datacenter may have claimed the prefix first.
   return made.succeeded ? name : check(keyValueAt(made, 0)?.value?.toString() ?? '', client.endpointList, datacenter)
 }
 
@@ -77,7 +77,8 @@ export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace
 }
 
 /**
- * Raises the store's layout version so that earlier releases reject it. Safe to run concurrently on several servers.
+ * Raises the store's format version so that earlier Hanse releases refuse to open the store. Safe to run concurrently
+ * on several servers.
  * @throws STORE_UNREACHABLE
  */
 export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {

@@ -63,8 +63,8 @@ export class Keyspace {
 export interface GenerationRef {
   readonly number: number
   /**
-   * The revision at which the generation became current. Records that a restore wrote before then are reported with
-   * this revision.
+   * The revision at which the generation became current. Records that a restore wrote before this revision are reported
+   * as if they had been written at this revision.
    */
   readonly floor: number
 }
@@ -123,7 +123,9 @@ export class Generation {
   }
 }
 
-/** Parses a generation number from a key segment. Returns undefined unless it is in canonical form. */
+/**
+ * Parses a generation number from a key segment. Returns undefined unless the segment is a number in canonical form.
+ */
 export function parseGenerationNumber(part: string): number | undefined {
   const number = Number(part)
   return Number.isSafeInteger(number) && String(number) === part ? number : undefined

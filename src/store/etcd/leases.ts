@@ -45,9 +45,9 @@ export interface LeasesOptions {
 /** The value stored in a lease key. */
 interface Claim {
   readonly holder: string
-  /** Identifies this acquisition of the lease, and distinguishes it from other acquisitions by the same server. */
+  /** Identifies this acquisition of the lease, as distinct from other acquisitions by the same server. */
   readonly token: string
-  /** Counts the writes since this acquisition. */
+  /** The number of writes to the lease key since the lease was acquired. */
   readonly turn: number
   readonly ttlMs: number
 }
@@ -69,7 +69,7 @@ export class EtcdLeases {
   readonly #options: LeasesOptions
   readonly #closing = new AbortController()
   readonly #releases = new Set<() => Promise<void>>()
-  /** The latest claim seen for each key, and when it was first seen. */
+  /** The latest claim seen for each lease key, and the time at which that claim was first seen. */
   readonly #seen = new Map<string, { readonly claim: StoredClaim; readonly sinceMs: number }>()
   /** Keys with an active watch. */
   readonly #watched = new Set<string>()
@@ -129,9 +129,9 @@ export class EtcdLeases {
   }
 
   /**
-   * Waits until the key is deleted or its holder stops renewing it for the TTL. The watch is only an optimization,
-   * because the caller always reads the key afterwards to decide. A broken stream just makes that read happen earlier,
-   * and a stalled stream looks like a missed renewal.
+   * Waits until the lease key is deleted or its holder has not renewed the lease for a full TTL. The watch is only an
+   * optimization, because the caller always reads the key afterwards to decide whether the lease is free. If the watch
+   * stream breaks, that read happens earlier. If the stream stalls, the stall is treated like a missed renewal.
    */
   async #waitUntilFree(key: string, stop: AbortSignal): Promise<void> {
     const { client, clock } = this.#options

@@ -23,20 +23,18 @@ const DEFRAGMENT_TIMEOUT_MS = 600_000
 const SHORT_HISTORY_RATIO = 0.6
 /** A member is defragmented when its free space exceeds this fraction of the quota. */
 const DEFRAGMENT_RATIO = 0.25
-/**
- * For a member that has reached its quota: it is defragmented when its free space exceeds this fraction of its file
- * size.
- */
+/** A member that has reached its quota is defragmented when its free space exceeds this fraction of its file size. */
 const DEFRAGMENT_RATIO_WHEN_FULL = 0.02
 /**
- * Usage thresholds, as fractions of the quota. Each logs one warning, and does not warn again until usage has dropped
- * below WARNING_RESET_RATIO.
+ * Usage thresholds, as fractions of the quota. Crossing a threshold logs one warning, which is not repeated until usage
+ * has dropped below WARNING_RESET_RATIO.
  */
 const WARNING_RATIOS = [0.5, 0.7, 0.9]
 const WARNING_RESET_RATIO = 0.4
 /**
- * How much history is retained when the database is large, in maintenance check intervals. It cannot be much shorter: a
- * server may need to load gigabytes, and reads every page at the revision at which its load began.
+ * How much history is retained when the database is large, measured in maintenance check intervals. The retention
+ * cannot be much shorter, because a server may need to load gigabytes, and reads every page at the revision at which
+ * its load began.
  */
 const HISTORY_CHECKS = 6
 /** How long startup waits for another server to free space. */
@@ -79,7 +77,9 @@ export class EtcdMaintenance {
     this.#quotaBytes = options.quotaBytes ?? MEMBER_QUOTA_BYTES
   }
 
-  /** Resolves when etcd accepts writes, or after one minute. A server cannot open its store until then. */
+  /**
+   * Resolves when etcd accepts writes, or after one minute. A server cannot open its store while etcd rejects writes.
+   */
   async start(): Promise<void> {
     const { clock, checkIntervalMs = CHECK_INTERVAL_MS } = this.#options
     const { signal } = this.#stopping
@@ -145,8 +145,8 @@ export class EtcdMaintenance {
   }
 
   /**
-   * Defragments members one at a time. Each can take minutes, so the members and the leader are queried again before
-   * each one.
+   * Defragments members one at a time. Defragmenting a member can take minutes, so the member list and the leader are
+   * queried again before each member.
    */
   async #defragmentMembers(isFull: boolean): Promise<void> {
     const least = (fileBytes: number) =>
@@ -179,7 +179,7 @@ export class EtcdMaintenance {
     try {
       await this.#call(this.#options.endpoints(), compact, { revision: upTo, physical: true }, DEFRAGMENT_TIMEOUT_MS)
     } catch (error) {
-      // Already compacted.
+      // Ignore the error if the revision has already been compacted.
       if (!isCompacted(error)) throw error
       return revision
     }

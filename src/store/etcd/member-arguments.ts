@@ -7,8 +7,8 @@ import type { EtcdBinary } from './member-binary.ts'
 /** The member's backend quota: 8 GiB, the highest that etcd recommends. */
 export const MEMBER_QUOTA_BYTES = 8_589_934_592
 /**
- * Extra quota for a member whose database already exceeds the limit, because etcd must accept writes before anything
- * can be deleted.
+ * Extra quota for a member whose database already exceeds MEMBER_QUOTA_BYTES. Without it, no data could be deleted,
+ * because etcd rejects deletes while it is over its quota.
  */
 const DELETE_HEADROOM_BYTES = 536_870_912
 /**
@@ -22,7 +22,7 @@ export interface EtcdTlsFiles {
   readonly ca: string
   readonly cert: string
   readonly key: string
-  /** Only certificates with this name may connect. */
+  /** Only clients and peers whose certificate is issued for this name may connect. */
   readonly allowedName: string
 }
 
@@ -39,7 +39,10 @@ export interface EtcdMemberOptions {
   readonly clientUrl: string
   readonly peerUrl: string
   readonly tls: EtcdTlsFiles | undefined
-  /** All members, including this one, at the time it is bootstrapped or added. */
+  /**
+   * The initial cluster: all members, including the local member, at the time the local member is bootstrapped or
+   * added.
+   */
   readonly cluster: readonly { readonly name: string; readonly peerUrl: string }[]
   /** Whether to bootstrap a new cluster instead of joining an existing one. */
   readonly isNew: boolean
@@ -47,7 +50,7 @@ export interface EtcdMemberOptions {
   readonly token: string
 }
 
-/** The argument that identifies this member's process on the host. */
+/** Returns the data directory argument, which also identifies the member's process on the host. */
 export function dataDirArgument(dataDir: string): string {
   return `--data-dir=${dataDir}`
 }

@@ -7,11 +7,14 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from 'node:fs'
 import type { Clock, Timer } from '#base'
 
-/** Poll interval while the member is writing. Each empty poll doubles it, up to the maximum. */
+/**
+ * Poll interval while the member is writing output. The interval doubles after each empty poll, up to
+ * MAX_POLL_INTERVAL_MS.
+ */
 const POLL_INTERVAL_MS = 100
 const MAX_POLL_INTERVAL_MS = 3_200
 const CHUNK_BYTES = 64 * 1024
-/** Longer lines are truncated. */
+/** Maximum line length. Longer lines are truncated. */
 const MAX_LINE_CHARACTERS = 64 * 1024
 /** The file is truncated once it exceeds this size. */
 const MAX_FILE_BYTES = 4 * 1024 * 1024
@@ -40,7 +43,7 @@ export class MemberOutput {
     this.#timer?.cancel()
     if (this.#closed) return
     this.#timer = this.#clock.after(delayMs, () => {
-      // Schedule the next poll first, so that polling continues if this one throws.
+      // Schedule the next poll first, so that polling continues if the current poll throws.
       this.#schedulePoll(Math.min(2 * delayMs, MAX_POLL_INTERVAL_MS))
       if (this.read()) this.#schedulePoll(POLL_INTERVAL_MS)
     })

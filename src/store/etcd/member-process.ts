@@ -88,7 +88,7 @@ export class EtcdMemberProcess {
     return this.#lastLines.join('; ')
   }
 
-  /** Records that the member has become ready. From then on it is always restarted. */
+  /** Records that the member has become ready. After that, the member is restarted however often it exits. */
   markReady(): void {
     this.#wasReady = true
   }
@@ -180,7 +180,10 @@ export class EtcdMemberProcess {
     this.#restart = clock.after(this.#restarts.nextMs(), () => this.#relaunch())
   }
 
-  /** Stops the member. With `destroy`, also deletes its data, which the other members still have. */
+  /**
+   * Stops the member. With `destroy`, also deletes the member's data. The other members still hold replicas of that
+   * data.
+   */
   async stop({ destroy = false } = {}): Promise<void> {
     this.#stopping = true
     this.#restart?.cancel()

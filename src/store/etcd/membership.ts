@@ -15,7 +15,7 @@ const STATUS_TIMEOUT_MS = 2_000
 
 /** An entry of etcd's member list. */
 export interface KnownMember {
-  /** Hexadecimal, as etcd's own tools print it. */
+  /** The member ID in hexadecimal, as etcd's own tools print it. */
   readonly id: string
   /** Empty for a member that was added but has not started. */
   readonly name: string

@@ -43,7 +43,10 @@ export interface EtcdMethod<Q, R> {
    * any seen before.
    */
   readonly linearizableHeader?: (reply: R) => EtcdHeader | null
-  /** Send the request to the etcd leader if it is known, because other members would only forward it there. */
+  /**
+   * If true, the request is sent to the etcd leader when the leader is known, because other members would only forward
+   * the request to the leader.
+   */
   readonly preferLeader?: boolean
 }
 

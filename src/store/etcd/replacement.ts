@@ -26,7 +26,7 @@ const RENEW_INTERVAL_MS = 15_000
 /** Timeout for a lease renewal, and the delay before retrying on another member. */
 const RENEW_TIMEOUT_MS = 5_000
 const RENEW_RETRY_MS = 500
-/** Maximum publish attempts when concurrent restores win the race. */
+/** Maximum attempts to publish a draft. An attempt fails if a concurrent restore publishes its draft first. */
 const MAX_PUBLISH_ATTEMPTS = 8
 
 export interface ReplacementOptions {
@@ -94,7 +94,7 @@ export async function writeDraft(
 async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
   const { id: lease } = await client.call(leaseGrant, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
-  // etcd revisions are unique, so use one as the new generation's number.
+  // etcd revisions are unique, so use a revision as the new generation's number.
   const { header } = await client.call(
     txn,
     { compare: [], success: [putOf(keyspace.drafts, Buffer.of())], failure: [] },
@@ -121,7 +121,7 @@ async function keepDraftAlive(client: EtcdClient, clock: Clock, lease: bigint, d
   try {
     for (;;) await sleep(clock, (await renew(client, clock, lease, done)) ? RENEW_INTERVAL_MS : RENEW_RETRY_MS, done)
   } catch {
-    // The draft is complete, or the client is closed.
+    // Stop renewing the lease: the draft is complete, or the client is closed.
   }
 }
 
@@ -189,7 +189,7 @@ export async function publish(
   })
 }
 
-/** Deletes the draft unless it was published. It cannot be published afterwards. */
+/** Deletes the draft unless it was published. A discarded draft can no longer be published. */
 export async function discard(options: ReplacementOptions, draft: Draft): Promise<void> {
   await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
   await sweep(options)

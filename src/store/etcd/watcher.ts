@@ -231,8 +231,8 @@ export class Watcher {
   }
 
   /**
-   * Call when the generation is known to be replaced. Resolves once the watch has delivered every write that preceded
-   * the replacement and has ended.
+   * Resolves once the watch has delivered every write that preceded a replacement of the generation, and the watch has
+   * ended. Call this method when the generation is known to have been replaced.
    */
   async replaced(revision: number): Promise<void> {
     const ended = this.reached(Number.POSITIVE_INFINITY).catch(() => {})

@@ -1,9 +1,10 @@
 /**
- * Combines many engine transactions into one etcd transaction, and maps the result back to each. Pure.
+ * Combines many engine transactions into one etcd transaction, and maps the result back to the individual transactions.
+ * Pure.
  *
  * Transactions share a batch only if none writes a key that another compares or writes, so the result is the same as
  * running them serially in any order. If one comparison fails, etcd applies nothing. The keys' revisions are then read,
- * and the transactions whose conditions hold are retried without the others.
+ * and only the transactions whose conditions hold are retried.
  *
  * Each batch also compares and writes the server's fencing token, so a resent batch is applied only once. A restore
  * deletes the old generation's tokens, so a batch for that generation is never applied.
@@ -15,7 +16,10 @@ import { MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import type { Generation } from './keyspace.ts'
 import { expectRevision, keyValueAt, operationReply, putOf, readOf, writeOf } from './operations.ts'
 
-/** etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one of each. */
+/**
+ * etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one comparison and
+ * one operation.
+ */
 export const MAX_OPERATIONS = 128
 
 /** Returns all expected revisions of a transaction: writes first, then conditions. */
@@ -38,7 +42,8 @@ export function countExpectations({ writes, conditions }: Transaction): number {
 }
 
 /**
- * Returns a stateful predicate that decides whether each successive transaction joins the batch. The first always does.
+ * Returns a stateful predicate that decides whether each successive transaction joins the batch. The first transaction
+ * is always accepted.
  */
 export function createBatchPredicate(): (queued: QueuedTransaction) => boolean {
   const written = new Set<string>()
@@ -92,7 +97,7 @@ export function encodeBatch(batch: readonly Transaction[], keys: Generation, tok
       success.push(writeOf(keys.record(key), value))
     }
     for (const { key, expect: revision } of transaction.conditions ?? []) {
-      // Many transactions share a condition; it is compared once.
+      // Compare a condition only once, even if many transactions share it.
       if (conditions.get(key) === revision) continue
       conditions.set(key, revision)
       expect(key, revision)
