@@ -60,8 +60,8 @@ export function debugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonl
 }
 
 /**
- * The fields of Consul's `DebugConfig` that clients read. Nomad uses them to fingerprint a node's features. A closed
- * port is -1.
+ * Returns the fields of Consul's `DebugConfig` that clients read. Nomad uses these fields to fingerprint a node's
+ * features. A closed port is reported as -1.
  */
 function consulCompatibleFields(
   { connect, listen, ports }: RuntimeConfig,
@@ -126,8 +126,8 @@ export function agentSelf(facts: AgentSelfInputs): AgentSelf {
 }
 
 /**
- * Returns the data needed to start Envoy: the supported versions and the xDS ports. `Port` is the TLS port if that is
- * open, otherwise the plaintext port.
+ * Returns the data needed to start Envoy: the supported Envoy versions and the xDS ports. `Port` is the gRPC TLS port
+ * if that port is open, otherwise the plaintext gRPC port.
  */
 function xdsInfo({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
   const Ports = { Plaintext: portOf(grpc), TLS: portOf(grpcTls) }

@@ -1,11 +1,11 @@
 /**
- * The agent's own ACL tokens, from the configuration or set through the HTTP API, with optional persistence across
- * restarts.
+ * The ACL tokens that the agent itself uses. They come from the configuration or are set through the HTTP API, with
+ * optional persistence across restarts.
  *
  * A token set through the API takes precedence over the configured token, so that a reload does not restore a token
- * that was replaced. With persistence, the API token applies until the API sets another. Without persistence, the API
- * token applies until the configured token changes. The token file is readable only by its owner, and tokens never
- * appear in messages.
+ * that was replaced. With persistence, the API token applies until another token is set through the API. Without
+ * persistence, the API token applies until the configured token changes. The token file is readable only by its owner,
+ * and tokens never appear in messages.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -73,7 +73,7 @@ export class AgentTokens {
     for (const [at, kind] of TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#notify(kind)
   }
 
-  /** Warns about configured tokens that are overridden. */
+  /** Warns about configured tokens that are overridden by tokens set through the HTTP API. */
   #warn(): void {
     for (const kind of TOKEN_KINDS) {
       const configured = this.#configured[kind] ?? ''
@@ -96,7 +96,7 @@ export class AgentTokens {
     return this.get(kind) === this.#configured[kind]
   }
 
-  /** Sets a token, or clears it if empty. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
+  /** Sets a token, or clears the token if `token` is empty. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
   set(kind: TokenKind, token: string): void {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })
     this.#set[kind] = token
@@ -127,9 +127,9 @@ export class AgentTokens {
 }
 
 /**
- * Reads the persisted tokens. A file in the old format, without the format marker, mixes tokens set through the API
- * with tokens from the configuration of that time. The currently configured tokens therefore take precedence over the
- * entries of such a file.
+ * Reads the persisted tokens. A file in the old format, which has no format marker, contains both tokens set through
+ * the API and tokens that were configured when the file was written. The currently configured tokens therefore take
+ * precedence over the entries of such a file.
  */
 function readPersistedTokens(path: string, configured: Tokens, log: Logger): Tokens {
   try {

@@ -1,6 +1,6 @@
 /**
- * Assembles a server. `startComponents()` starts its components in dependency order. A shutdown or a failed start stops
- * them in reverse order.
+ * Assembles a server. `startComponents()` starts the server's components in dependency order. A shutdown or a failed
+ * start stops the components in reverse order.
  */
 import { metricsDump } from '#api'
 import { type Clock, collectWhenIdle, type LogSink, Metrics, ownHeap, type Random } from '#base'
@@ -37,7 +37,7 @@ export interface AgentDependencies {
   readonly logSink: LogSink
   readonly clock: Clock
   readonly random: Random
-  /** See CoreDependencies. */
+  /** Opens a store to use instead of the configured store. See `CoreDependencies.openStore`. */
   readonly openStore?: (() => Promise<Engine>) | undefined
   /** Cancels a start that is waiting for other servers. */
   readonly signal?: AbortSignal
@@ -49,7 +49,10 @@ export interface Agent {
   readonly core: ServerCore
   /** The routes that the HTTP API serves, such as `GET /v1/agent/self`. */
   readonly routes: readonly string[]
-  /** Resolves when the server has stopped: with undefined after a requested stop, otherwise with the reason. */
+  /**
+   * Resolves when the server has stopped. The value is undefined if the stop was requested, and is otherwise the reason
+   * for the stop.
+   */
   readonly stopped: Promise<string | undefined>
   /** Stops without leaving the gossip pools, so other members see this server as failed. */
   shutdown(): Promise<void>
@@ -126,7 +129,8 @@ async function startComponents(
   const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
   const reload = makeReload({ read: reloadConfig, settings, core, ...own, http, dns, watches, logSink, clock, log })
 
-  // All components exist now. Wire up the dependencies that early components have on later ones.
+  // All components exist now, so connect the components that were created first to the later components that they
+  // depend on.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
   core.proxies.connect({ nodeName: config.nodeName, proxyConfigs: own.proxies, envoys: own.envoys })
   agent.connect({ reload, leave: async () => void clock.after(LEAVE_DELAY_MS, () => void shutdown.leave()) })

@@ -1,9 +1,9 @@
 /**
- * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, its own certificates
- * (RPC, HTTPS, gRPC), and its services' leaf certificates. Expiry appears in the federation status and as gauges, in
- * seconds from now.
+ * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, the server's TLS
+ * certificates (RPC, HTTPS, gRPC), and the leaf certificates of local services. Expiry is reported in the federation
+ * status and as gauges, in seconds from now.
  *
- * `hanse.certificate.expiry` covers every certificate. The gauges with Consul's names cover only the active
+ * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
  */
 import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
@@ -48,8 +48,8 @@ export class CertificateMonitor {
   }
 
   /**
-   * Sets the source of the leaf certificates of the agent's services. That source is created after this monitor. @param
-   * leafs - returns the current certificates as PEM
+   * Sets the callback that lists the leaf certificates of the agent's services. This is a separate step because the
+   * leaf cache is created after this monitor. @param leafs - returns the current certificates as PEM
    */
   connect(leafs: () => readonly string[]): void {
     this.#leafs = leafs
@@ -65,7 +65,8 @@ export class CertificateMonitor {
   }
 
   /**
-   * Lists the certificates, earliest expiry first. If one cannot be parsed, logs a warning and returns an empty list.
+   * Lists the certificates, earliest expiry first. If any certificate cannot be parsed, logs a warning and returns an
+   * empty list.
    */
   list(): readonly CertificateExpiry[] {
     const { state, identity, https, grpc, clock, log } = this.#dependencies
@@ -103,7 +104,7 @@ export class CertificateMonitor {
     const root = active('root')
     const consuls = {
       'consul.mesh.active-root-ca.expiry': root,
-      // The primary datacenter has no intermediate: it signs with its root.
+      // The primary datacenter has no intermediate CA, and signs with the root CA.
       'consul.mesh.active-signing-ca.expiry': active('intermediate') ?? root,
       'consul.agent.tls.cert.expiry': active('server'),
     }

@@ -1,6 +1,6 @@
 /**
- * The stack of a server's started components, each with its stop function. Both a failed start and a shutdown stop them
- * in reverse order.
+ * The stack of a server's started components, each with its stop function. Both a failed start and a shutdown stop the
+ * components in reverse order.
  */
 import { type Logger, messageOf } from '#base'
 

@@ -1,6 +1,6 @@
 /**
- * Reads and validates the host resources that a configuration refers to: certificates, keys and the socket owner. This
- * runs first at startup, before a reload changes anything, and in `hanse validate`.
+ * Reads and validates the host resources that a configuration refers to: certificates, keys and the owner of the Unix
+ * sockets. The validation runs at the beginning of startup, before a reload changes anything, and in `hanse validate`.
  */
 import type { Clock } from '#base'
 import type { TlsIdentity } from '#net'
@@ -13,13 +13,13 @@ import { loadIdentity } from './tls-files.ts'
 /** The TLS identities that a configuration refers to. */
 export interface ConfiguredIdentities {
   /**
-   * The RPC port's TLS identity. Its certificate includes the names that servers in other datacenters verify when they
-   * connect through mesh gateways.
+   * The RPC port's TLS identity. The certificate includes the DNS SANs that servers in other datacenters verify when
+   * they connect through mesh gateways.
    */
   server: TlsIdentity | undefined
-  /** The HTTPS listener's identity, if it is enabled. */
+  /** The HTTPS listener's TLS identity, if the listener is enabled. */
   https: TlsIdentity | undefined
-  /** The gRPC TLS listener's identity, if it is enabled. */
+  /** The gRPC TLS listener's TLS identity, if the listener is enabled. */
   grpc: TlsIdentity | undefined
 }
 

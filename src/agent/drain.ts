@@ -6,8 +6,8 @@ import { type Clock, sleep } from '#base'
 import type { ServerPort } from '#net'
 
 /**
- * How long clients have to acknowledge that they will send no more RPCs. Long enough for a slow connection, but not for
- * a dead one.
+ * How long clients have to acknowledge that they will send no more RPCs. The timeout allows for a slow connection, but
+ * does not wait indefinitely for a dead connection.
  */
 const GO_AWAY_ACK_TIMEOUT_MS = 3_000
 /**
@@ -15,7 +15,10 @@ const GO_AWAY_ACK_TIMEOUT_MS = 3_000
  * are retried on another server.
  */
 const READ_DRAIN_TIMEOUT_MS = 500
-/** How long writes may take. Clients must not retry writes, so this matches the store's own timeout. */
+/**
+ * How long in-flight writes may continue during the drain. Clients must not retry writes, so this timeout equals the
+ * store's timeout.
+ */
 const WRITE_DRAIN_TIMEOUT_MS = 10_000
 const POLL_INTERVAL_MS = 10
 

@@ -11,8 +11,8 @@ import { ServerCertificate } from './server-certificate.ts'
 import type { UserServers } from './user-servers.ts'
 
 /**
- * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because anyone could
- * then fetch the private keys of mesh services.
+ * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because such a fallback
+ * would let anyone fetch the private keys of mesh services.
  *
  * @returns a function that starts serving
  */
@@ -34,7 +34,7 @@ export function startGrpcServices(
     ])
   }
   const loaded = loadedOnce(load)
-  // This is deliberately not a generator with `yield*`. A generator would keep each Envoy's last response in memory
+  // `serve` is deliberately not a generator with `yield*`. A generator would keep each Envoy's last response in memory
   // until the next response.
   const serve = async (call: GrpcCall) => {
     const methods = await loaded()
@@ -42,7 +42,7 @@ export function startGrpcServices(
     if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknownMethodMessage(call.path, methods))
     return method(call)
   }
-  // Close the ports first at shutdown, so that proxies move to other servers while all components still work.
+  // Close the gRPC ports first at shutdown, so that proxies move to other servers while all components still work.
   started.add(grpc.ports, (ports) => ports.close())
   const certificate = new ServerCertificate(options, { leafs, clock, log: logSink.logger('agent.grpc') })
   started.add(certificate, (running) => running.stop())

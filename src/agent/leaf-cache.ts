@@ -1,6 +1,6 @@
 /**
- * The cache of leaf certificates for this agent's services. It issues them on request, renews them before expiry, and
- * serves blocking queries.
+ * The cache of leaf certificates for this agent's services. The cache obtains certificates on request, renews them
+ * before expiry, and serves blocking queries.
  *
  * The leaf manager in ca/ decides when to renew. This file generates keys, gets CSRs signed and holds blocking queries.
  * Private keys stay in memory and are sent only to authorized clients.
@@ -35,7 +35,10 @@ const MIN_TICK_MS = 100
  */
 const CA_WAIT_MS = 7_000
 
-/** A leaf requested within this time counts as in use and is not evicted. Active clients poll more often than this. */
+/**
+ * A leaf requested within this time counts as in use, which protects it from eviction. Active clients poll more often
+ * than this.
+ */
 const IN_USE_MS = 15 * 60_000
 
 /** A leaf certificate, with the index that a blocking query passes to wait for the next certificate. */
@@ -81,14 +84,14 @@ function makeKey(): Promise<KeyObject> {
   })
 }
 
-/** Wakes all waiters. Each removes itself from the set. */
+/** Wakes all waiting requests. Each callback removes itself from `waiting`. */
 function wakeAll(waiting: Iterable<() => void>): void {
   for (const wake of [...waiting]) wake()
 }
 
 /**
- * Returns the time until which requests for a service's first leaf keep waiting instead of failing with `error`. They
- * wait because the CA may only be restarting.
+ * Returns the time until which requests for a service's first leaf keep waiting instead of failing with `error`. The
+ * requests wait because the CA may only be restarting.
  */
 function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
@@ -98,9 +101,9 @@ export class LeafCache {
   readonly #datacenter: string
   readonly #dependencies: LeafCacheDependencies
   readonly #wanted = new Map<string, LeafRequest>()
-  /** The cached SPIFFE IDs, by requester. */
+  /** The SPIFFE IDs of the cached leaves, grouped by the API client whose quota they count against. */
   readonly #slots: FairSlots<string>
-  /** Since when the CA roots have been unavailable. Undefined while they are available. */
+  /** The time at which the CA roots became unavailable. Undefined while the roots are available. */
   #rootlessSinceMs: number | undefined
   /** Requests waiting for the CA roots. */
   readonly #rootless = new Set<() => void>()
@@ -130,9 +133,10 @@ export class LeafCache {
   }
 
   /**
-   * Returns a service's leaf once its index exceeds `minIndex`, or the current leaf when the wait times out.
+   * Returns a service's leaf once the leaf's index exceeds `minIndex`, or the current leaf when the wait times out.
    *
-   * @param options.client - the requester whose quota the leaf counts against; by default each service has its own quota
+   * @param options.client - the requester whose quota the leaf counts against; by default each service has a separate
+   *   quota
    * @throws CA_NOT_READY if the CA stays unavailable beyond a grace period for startup or restore; CA_TOO_MANY_LEAFS;
    *   signing errors
    */
@@ -140,7 +144,7 @@ export class LeafCache {
     return this.#get((trustDomain) => serviceId(trustDomain, this.#datacenter, service), {}, options)
   }
 
-  /** Like `get()`, but for this server's own certificate, with the datacenter's server DNS names. */
+  /** Like `get()`, but returns this server's certificate, which has the datacenter's server names as DNS SANs. */
   server(domain: string, options: LeafQueryOptions): Promise<LeafResult> {
     const datacenter = this.#datacenter
     const idOf = (trustDomain: string) => ({ kind: 'server', trustDomain, partition: 'default', datacenter }) as const
@@ -210,7 +214,8 @@ export class LeafCache {
   /**
    * Makes room in the cache: evicts the least recently used leaf of the client that has the most cached leaves.
    *
-   * A leaf that is still in use is evicted only if its client has at least two more leaves than `client`.
+   * A leaf that is still in use is evicted only if the client that owns it has at least two more leaves than the
+   * requesting `client`.
    *
    * @throws CA_TOO_MANY_LEAFS if the leaf cannot be evicted
    */

@@ -13,11 +13,11 @@ import type { RuntimeConfig, UnixSocketsConfig } from './config/runtime.ts'
 
 /** The bound addresses of this server's user-facing listeners. */
 export interface OpenPorts {
-  /** Each entry is "host:port" or "unix:///path". */
+  /** The HTTP listeners' addresses, each as "host:port" or "unix:///path". */
   readonly http: readonly string[]
   readonly https: readonly string[]
   readonly dns: readonly string[]
-  /** Plaintext gRPC. `grpcTls` is gRPC over TLS. */
+  /** The plaintext gRPC listeners' addresses. The gRPC TLS addresses are in `grpcTls`. */
   readonly grpc: readonly string[]
   readonly grpcTls: readonly string[]
 }
@@ -32,10 +32,10 @@ interface PortToOpen {
 }
 
 /**
- * Opens the configured DNS and HTTP listeners, and HTTPS if there is a certificate.
+ * Opens the configured DNS and HTTP listeners, and the HTTPS listener if there is a certificate.
  *
- * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED; listeners opened before the failure must be closed by their
- *   servers
+ * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED. Listeners opened before the failure stay open until the DNS and
+ *   HTTP servers are closed.
  */
 export async function openPorts(
   config: RuntimeConfig,
@@ -69,8 +69,8 @@ export async function openPorts(
 }
 
 /**
- * Opens the gRPC listeners. A port that is enabled only by default stays closed if it cannot be bound, so that several
- * servers can run on one host without configuring their gRPC ports.
+ * Opens the gRPC listeners. If a port that was not explicitly configured cannot be bound, the port stays closed and
+ * startup continues. Several servers can therefore run on one host without configuring their gRPC ports.
  *
  * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED for an explicitly configured port
  */

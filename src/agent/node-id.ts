@@ -9,9 +9,9 @@ import { agentError } from './agent-errors.ts'
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
 
 /**
- * Returns the node ID stored in a data directory, generating one if there is none.
+ * Returns the node ID stored in a data directory. Generates an ID if none is stored.
  *
- * @param configured - the `node_id` setting, which takes precedence and is persisted
+ * @param configured - the `node_id` setting, which takes precedence over the stored ID and is persisted
  * @throws DATA_DIR_UNWRITABLE, NODE_ID_CORRUPT
  */
 export function nodeIdOf(dataDir: string, configured: string | undefined, random: Random): string {

@@ -1,7 +1,7 @@
 /**
- * Writes a recovery token to the data directory, for operators who have lost all other tokens or never had one. Anyone
- * who can read a server's data directory is treated as its operator. The token is regenerated at each start, so that an
- * old backup of the directory grants no access.
+ * Writes a recovery ACL token to the data directory, for operators who have lost all other tokens or never had a token.
+ * Anyone who can read a server's data directory is treated as an operator of that server. The token is regenerated at
+ * each start, so that an old backup of the directory grants no access.
  */
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,10 @@ import { type Logger, messageOf, type Random, uuid } from '#base'
 const FILE = 'recovery.token'
 const SECRET_FILE_MODE = 0o600
 
-/** Generates and writes the recovery token. @returns the token, or '' if it cannot be written, which is not fatal */
+/**
+ * Generates and writes the recovery token. @returns the token, or '' if the token file cannot be written. A failed
+ * write is not fatal.
+ */
 export function makeRecoveryToken(dataDir: string, random: Random, log: Logger): string {
   const path = join(dataDir, FILE)
   const token = uuid(random)

@@ -47,7 +47,9 @@ export function planReload(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
   return { apply, restart }
 }
 
-/** Returns the `verify_*` settings that are enabled in the running configuration and disabled in the new one. */
+/**
+ * Returns the `verify_*` settings that are enabled in the running configuration and disabled in the new configuration.
+ */
 export function disabledVerifications({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
   const settings = [
     ['tls.internal_rpc.verify_incoming', 'internalRpc', 'verifyIncoming'],

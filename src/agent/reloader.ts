@@ -40,7 +40,8 @@ export function makeReload(parts: ReloadDependencies): () => Promise<void> {
   const reload = async () => {
     const { config, warnings } = parts.read()
     const { apply } = planReload(parts.settings.config, config)
-    // Compare with the startup configuration: changes from an earlier reload may still need a restart.
+    // Compare with the startup configuration instead of the current one, because changes from an earlier reload may
+    // still need a restart.
     const { restart } = planReload(started, config)
     const change = prepare(config, parts)
     for (const warning of warnings) parts.log.warn(warning)
@@ -53,15 +54,16 @@ export function makeReload(parts: ReloadDependencies): () => Promise<void> {
   }
   let last: Promise<void> = Promise.resolve()
   return () => {
-    // Serialize reloads. Otherwise a reload waiting for the catalog could overwrite a later one.
+    // Run reloads one at a time. Otherwise a reload that is waiting for the catalog could overwrite the settings of a
+    // later reload.
     last = last.catch(() => undefined).then(reload)
     return last
   }
 }
 
 /**
- * Validates a configuration and prepares its changes. @returns a function that applies them @throws the validation
- * error
+ * Validates a configuration and prepares the changes that it requires. @returns a function that applies the changes
+ * @throws the validation error
  */
 function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {
   const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
@@ -73,9 +75,11 @@ function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promis
   const dnsOptions = dnsSettings(config)
   const tls = next.https && tlsOptions(config, next.https)
   return async () => {
-    // Update the registration files first, because a full or failing disk can still make this step fail.
+    // Apply the service and check definitions first. This step updates files, so it can still fail on a full or faulty
+    // disk.
     await useDefinitions()
-    // An open HTTPS port keeps its certificate if the new configuration has none. Only a restart closes it.
+    // An open HTTPS port keeps its current certificate if the new configuration has no certificate. Only a restart
+    // closes the port.
     Object.assign(settings, next, { https: next.https ?? settings.https })
     if (tls) await http.renewTls(tls)
     useStoreIdentity()

@@ -1,6 +1,6 @@
 /**
- * The certificate of the gRPC TLS port: either the configured one, or an automatically renewed server certificate from
- * the mesh CA. Proxies already trust that CA, so the port needs no certificate files.
+ * The certificate of the gRPC TLS port: either the configured certificate, or an automatically renewed server
+ * certificate from the mesh CA. Proxies already trust the mesh CA, so the port needs no certificate files.
  */
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'

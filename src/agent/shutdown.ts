@@ -6,7 +6,7 @@ import { aborted, type Clock, HanseError, type Logger, messageOf, sleep } from '
 import type { ComponentStack } from './component-stack.ts'
 import type { ServerCore } from './core/server-core.ts'
 
-/** The components to stop, and how long to wait for other servers to notice a leave. */
+/** The components to stop, and how long to wait for other servers to notice that this server has left. */
 export interface ShutdownDependencies {
   readonly started: ComponentStack
   readonly leaveDrainMs: number
@@ -16,7 +16,7 @@ export interface ShutdownDependencies {
 
 /**
  * Stops a server. This object is created at the beginning of startup, because the other servers may remove this server
- * from etcd while it is still starting.
+ * from etcd before startup has finished.
  */
 export class Shutdown {
   readonly #dependencies: ShutdownDependencies
@@ -30,7 +30,10 @@ export class Shutdown {
     this.#dependencies = dependencies
   }
 
-  /** Resolves when the server has stopped: with undefined after a requested stop, otherwise with the reason. */
+  /**
+   * Resolves when the server has stopped. The value is undefined if the stop was requested, and is otherwise the reason
+   * for the stop.
+   */
   get stopped(): Promise<string | undefined> {
     return this.#stopped.promise
   }
@@ -52,7 +55,9 @@ export class Shutdown {
     if (this.#isRemoved) this.removed()
   }
 
-  /** Handles this server's removal from etcd. During startup, the stop is deferred until the core exists. */
+  /**
+   * Handles this server's removal from etcd. During startup, the shutdown is deferred until the `ServerCore` exists.
+   */
   removed(): void {
     this.#isRemoved = true
     if (this.#core === undefined) return
@@ -64,12 +69,12 @@ export class Shutdown {
   }
 
   /**
-   * Stops without leaving the pools, so other members see this server as failed. @param failure - the reason for an
-   * unrequested stop
+   * Stops without leaving the gossip pools, so other members see this server as failed. @param failure - the reason for
+   * an unrequested stop
    */
   stop(failure?: string): Promise<void> {
     this.#stopping ??= (async () => {
-      // Release leadership first, so that another server takes over while this one is still stopping.
+      // Release leadership first, so that another server takes over while this server is still stopping.
       await this.#core?.leadership.stop()
       await this.#dependencies.started.stop()
       this.#stopped.resolve(failure)
@@ -77,7 +82,7 @@ export class Shutdown {
     return this.#stopping
   }
 
-  /** Leaves both pools gracefully, then stops. A failed step is logged, and the server still stops. */
+  /** Leaves both gossip pools gracefully, then stops. A failed step is logged, and the server still stops. */
   leave(): Promise<void> {
     this.#leaving ??= this.#leaveOnce()
     return this.#leaving
@@ -96,7 +101,8 @@ export class Shutdown {
     ]
     let failure: string | undefined
     for (const [what, step] of steps) {
-      // A fatal condition stops the server immediately, with its own reason.
+      // Skip the remaining leave steps if a fatal condition is already stopping the server. That stop reports its own
+      // reason.
       if (this.#stopping !== undefined) break
       try {
         await step()

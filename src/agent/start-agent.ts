@@ -1,6 +1,6 @@
 /**
- * Entry point for starting a server. It imports the server code lazily, so that commands that only read a configuration
- * do not load it.
+ * Entry point for starting a server. The server code is imported lazily, so that commands that only read a
+ * configuration do not load that code.
  */
 import type { Agent, AgentDependencies, AgentOptions } from './agent.ts'
 

@@ -14,12 +14,15 @@ import { type Clock, type HostPort, type Labels, type Logger, type Metrics, pars
 import type { TelemetryConfig } from './config/runtime.ts'
 
 export const SEND_INTERVAL_MS = 10_000
-/** Fits within the MTU of all common networks. */
+/** Maximum datagram size, which fits within the MTU of all common networks. */
 const MAX_DATAGRAM_BYTES = 1400
 
 export interface StatsdOptions {
   readonly server: HostPort
-  /** Tags added to every metric, as "name:value". Undefined for plain statsd, where labels become part of the name. */
+  /**
+   * Tags added to every metric, as "name:value". Undefined for plain statsd, where labels become part of the metric
+   * name.
+   */
   readonly tags?: readonly string[]
   /** Host name inserted into gauge names, or empty to omit it. Used only for plain statsd. */
   readonly hostname?: string

@@ -61,7 +61,7 @@ function readDirectory(path: string): string {
 /**
  * Loads the TLS identity of one interface.
  *
- * @param names - DNS names that the certificate must have; empty for no requirement
+ * @param names - DNS SANs that the certificate must have; empty for no requirement
  * @returns undefined if no certificate is configured
  * @throws TLS_FILE_UNREADABLE; X509_ codes of #codec, which name the invalid file
  */

@@ -30,7 +30,9 @@ export class UsageGauges {
   readonly #datacenter: string
   readonly #dependencies: UsageGaugesDependencies
   readonly #process = new ProcessUsage()
-  /** The state index at the last count. An unchanged catalog is not counted again. */
+  /**
+   * The state index at which the store objects were last counted. They are not counted again until the index changes.
+   */
   #counted = -1
   #countAgainMs = Number.NEGATIVE_INFINITY
   #timer: { cancel(): void } | undefined

@@ -15,7 +15,7 @@ export interface UserServers {
   readonly http: HttpServer
   readonly dns: DnsServer
   readonly ports: OpenPorts
-  /** Starts serving. Until then, HTTP rejects all requests, because startup may still fail. */
+  /** Starts serving. Until this is called, the HTTP API rejects all requests, because startup may still fail. */
   open(): void
 }
 
@@ -47,7 +47,8 @@ export async function startUserServers(
   started.add(readers, (running) => running.close())
   const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
   if (isShared) started.add(await startWorkerScaling(readers, wanted, { clock, log, http, dns }), (stop) => stop())
-  // Invalidate the workers' caches: the default token determines what anonymous requests may read.
+  // When an agent token changes, invalidate the worker threads' response caches, because the default token determines
+  // what requests without a token may read.
   core.tokens.onSet(() => readers.invalidateAll())
   const ports = { ...opened, ...core.grpc.addresses }
   const open = () => {

@@ -1,6 +1,6 @@
 /**
  * Runs the configured watches like `hanse watch`, through the agent's own HTTP API, so that ACLs apply to each watch's
- * token. A reload stops removed watches, starts new ones, and leaves the rest running.
+ * token. A reload stops removed watches, starts added watches, and leaves unchanged watches running.
  */
 import { type Clock, environment, FirstBytes, formatHostPort, type Logger, parseHostPort, type Random } from '#base'
 import { type ClientTls, HttpClient, type SendQuery } from '#client'
@@ -45,7 +45,7 @@ function reachable(open: string): string {
 }
 
 interface Running {
-  /** The serialized configuration, used to detect changes. */
+  /** The watch's serialized configuration, which a reload uses to detect changes. */
   readonly key: string
   stop(): Promise<void>
 }
@@ -60,7 +60,7 @@ interface Dependencies {
 export class Watches {
   readonly #dependencies: Dependencies
   #running: readonly Running[] = []
-  /** The most recent update. Updates are serialized. */
+  /** Resolves when the most recent update of the set of watches has finished. Updates run one at a time. */
   #changed: Promise<void> = Promise.resolve()
   #stopped = false
 

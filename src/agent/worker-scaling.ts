@@ -1,6 +1,6 @@
 /**
- * Autoscales the worker threads that serve cached reads. Starts them under sustained read load, within CPU and memory
- * limits, and stops them when idle.
+ * Autoscales the worker threads that serve cached reads. Starts workers under sustained read load, within CPU and
+ * memory limits, and stops idle workers.
  */
 import type { DnsServer, HttpServer, WorkerPool } from '#api'
 import { type Clock, CORES, cgroupLimits, eventLoopUtilization, type Logger, residentBytes } from '#base'
@@ -17,7 +17,7 @@ export const WORKER_IDLE_TIMEOUT_MS = 30_000
 export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
 /** Memory budget of all worker threads together, as a fraction of the memory that the server uses without them. */
 const WORKER_MEMORY_FRACTION = 0.5
-/** No worker is started beyond this fraction of the cgroup's memory limit. */
+/** No worker is started if memory use would exceed this fraction of the cgroup's memory limit. */
 const CGROUP_LIMIT_FRACTION = 0.75
 
 /**
@@ -105,7 +105,10 @@ export async function startWorkerScaling(
   return () => looking.cancel()
 }
 
-/** Limits the server to 1.5 times its memory without workers, and keeps it below its cgroup's limit. */
+/**
+ * Limits the server's memory to 1.5 times what the server uses without workers, and to less than the cgroup's memory
+ * limit.
+ */
 class MemoryBudget {
   readonly #readers: ScalablePool
   readonly #resources: Resources
@@ -123,7 +126,9 @@ class MemoryBudget {
     this.#startBytes = resources.residentBytes() ?? 0
   }
 
-  /** Returns how many more threads fit in the budget. Threads that are still draining count against it. */
+  /**
+   * Returns how many more threads fit in the memory budget. Threads that are still draining count against the budget.
+   */
   moreThreads(): number {
     const { threads, sharedBytes } = this.#readers
     const resident = this.#resources.residentBytes()

@@ -14,7 +14,7 @@ import { argsOf, statusOfExit } from './programs.ts'
 import { critical, MAX_OUTPUT_BYTES, outputBytesOf, truncateOutput } from './results.ts'
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock'
-/** API version to use if Docker does not report one. It supports every request made here. */
+/** API version to use if Docker does not report a version. This version supports every request that the check makes. */
 const OLDEST_API = '1.24'
 /** Maximum size of a JSON response. */
 const MAX_RESPONSE_BYTES = 65_536
@@ -45,7 +45,7 @@ class DockerProblem extends Error {}
 class Docker {
   readonly #target: http.RequestOptions
   readonly #signal: AbortSignal
-  /** The API version prefix for all requests after the first. */
+  /** The URL path prefix that selects the API version. It is used for all requests after the initial version query. */
   #path = ''
 
   /** @throws DockerProblem if the address is invalid */
@@ -70,8 +70,8 @@ class Docker {
   }
 
   /**
-   * Returns the daemon's newest API version. It is not cached, because Docker rejects old versions and may be upgraded
-   * at any time.
+   * Returns the daemon's newest API version. The version is not cached, because Docker rejects old API versions and may
+   * be upgraded at any time.
    */
   async #version(): Promise<string> {
     const headers = await this.#request('GET', '/_ping', undefined, () => {})

@@ -20,8 +20,8 @@ import { critical, outputBytesOf, type ProbeResult } from './results.ts'
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
 /**
- * Default request headers. Any other header of a check may contain a secret, so it is dropped on a redirect to another
- * host.
+ * Default request headers. Any other header in a check definition may contain a secret, and is therefore dropped on a
+ * redirect to another host.
  */
 const DEFAULT_HEADERS: Readonly<Record<string, string>> = {
   'user-agent': USER_AGENT,
@@ -82,7 +82,7 @@ async function requestWithRedirects(
   }
 }
 
-/** Redacts the password, because check output is widely readable. */
+/** Redacts the password in a URL, because check output is widely readable. */
 function withoutPassword(url: URL): string {
   const shown = new URL(url)
   if (shown.password !== '') shown.password = 'xxxxx'
@@ -99,8 +99,8 @@ function headersOf(type: AgentCheckType): Record<string, string | string[]> {
 }
 
 /**
- * Builds the redirected request as browsers and Go do: 301 to 303 become a GET without a body. The check's headers are
- * dropped for another host, and on a downgrade to plaintext.
+ * Builds the request that follows a redirect, as browsers and Go do: after status 301 to 303, the request becomes a GET
+ * without a body. The check's headers are dropped if the redirect goes to another host or downgrades to plaintext.
  */
 function redirected({ method, url, headers, body }: ProbeRequest, code: number, next: URL): ProbeRequest {
   const keep = code === 307 || code === 308

@@ -1,6 +1,6 @@
 /**
- * checks/: the health check probes. Each probes a service, script or container once, and words its output as Consul
- * does.
+ * checks/: the health check probes. A probe tests a service, script or container once, and uses Consul's wording in its
+ * output.
  */
 export { type CheckKind, isProbed, kindOf, PROBES, type ProbedKind } from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'

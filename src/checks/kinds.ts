@@ -27,12 +27,15 @@ export type ProbedKind = keyof typeof PROBES
 /** Any check type. A TTL check is updated by the application, and an alias check mirrors other checks. */
 export type CheckKind = ProbedKind | 'ttl' | 'alias'
 
-/** Whether the agent probes checks of this type, which therefore need an interval. */
+/** Whether the agent probes checks of this type. Probed checks need an interval. */
 export function isProbed(kind: CheckKind): kind is ProbedKind {
   return kind !== 'ttl' && kind !== 'alias'
 }
 
-/** Returns a definition's check type. If it sets several, the first in this order wins. */
+/**
+ * Returns a definition's check type. If the definition sets the fields of several types, the first type that this
+ * function tests wins.
+ */
 export function kindOf(type: AgentCheckType): CheckKind {
   if (type.HTTP !== '') return 'http'
   if (type.TCP !== '') return 'tcp'

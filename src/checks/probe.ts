@@ -36,7 +36,10 @@ export interface ProbeDependencies {
 /** Probes a check's target once. Errors resolve to a critical result instead of being thrown. */
 export type Probe = (type: AgentCheckType, dependencies: ProbeDependencies) => Promise<ProbeResult>
 
-/** Returns the timeout that a check sets. If it sets none, returns the default, capped at the check's interval. */
+/**
+ * Returns the timeout in a check's definition. If the definition has no timeout, returns `defaultMs`, capped at the
+ * check's interval.
+ */
 export function probeTimeoutMs(type: AgentCheckType, defaultMs = DEFAULT_TIMEOUT_MS): number {
   if (type.Timeout > 0) return Math.min(MAX_TIMEOUT_MS, Math.ceil(type.Timeout / NS_PER_MS))
   return Math.min(defaultMs, Math.max(type.Interval / NS_PER_MS, 1_000))

@@ -12,7 +12,7 @@ import { critical, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult, truncateOu
 /** Environment variables with secrets of the agent or its user, which are not passed to check commands. */
 const SECRET_VARIABLE = /^(?:CONSUL|HANSE)_.*(?:TOKEN|AUTH|SECRET|KEY|PASSWORD)/i
 
-/** Returns a check's command and arguments. `ScriptArgs` is the legacy name. */
+/** Returns a check's command and arguments. `ScriptArgs` is the legacy name of `Args`. */
 export function argsOf({ Args, ScriptArgs }: AgentCheckType): readonly string[] {
   return Args !== null && Args.length > 0 ? Args : (ScriptArgs ?? [])
 }
@@ -59,7 +59,7 @@ export const probeOsService: Probe = async (type, dependencies) => {
 interface CommandOutcome {
   readonly end: ProgramExit
   readonly output: string
-  /** The timeout, if the command exceeded it. */
+  /** The timeout that the command exceeded. Undefined if the command did not time out. */
   readonly timedOutMs: number | undefined
 }
 

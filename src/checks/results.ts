@@ -19,13 +19,13 @@ export const critical = (output: string): ProbeResult => ({ status: 'critical', 
 export const NS_PER_MS = 1e6
 /** The longest delay that Node's timers support. A longer delay overflows. */
 export const MAX_TIMER_MS = 2 ** 31 - 1
-/** Default limit on stored output. */
+/** Default limit on the stored output of a check. */
 export const DEFAULT_OUTPUT_BYTES = 4_096
-/** Upper bound for the configured limit, because the whole output is stored in the catalog. */
+/** Upper bound for the configured output limit, because a check's whole output is stored in the catalog. */
 export const MAX_OUTPUT_BYTES = 32_768
 
 /**
- * Returns a check's output limit: its own setting, capped by the agent's limit.
+ * Returns a check's output limit: the limit in the check's definition, capped by the agent's limit.
  *
  * @param agentBytes - `check_output_max_size`
  */

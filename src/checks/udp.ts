@@ -1,6 +1,6 @@
 /**
- * The UDP health check: sends an empty datagram. Both a response and silence pass, because few services respond to
- * invalid input. An ICMP port unreachable is critical.
+ * The UDP health check: sends an empty datagram. The check passes on a response, and also if there is no response,
+ * because few services respond to invalid input. An ICMP "port unreachable" error makes the check critical.
  */
 import { lookup } from 'node:dns/promises'
 import { codeOf, messageOf, parseHostPort } from '#base'
@@ -8,7 +8,7 @@ import { udpRequest } from '#net'
 import { type Probe, probeTimeoutMs, withProbeTimeout } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
-/** Sends the datagram and waits for a response or a refusal until the check's timeout. */
+/** Sends the datagram and waits for a response or an ICMP error until the check's timeout. */
 export const probeUdp: Probe = async (type, dependencies) => {
   const target = parseHostPort(type.UDP)
   if (!target) return critical(`dial udp: address ${type.UDP}: missing port in address`)

@@ -1,9 +1,9 @@
 /**
- * HTTP API requests from a CLI command to its agent. Ctrl-C cancels them, and each error gets a prefix that the command
- * supplies.
+ * HTTP API requests from a CLI command to its agent. Ctrl-C cancels the requests, and each error message gets a prefix
+ * that the command supplies.
  *
- * The prefix ("Error listing services") matches Consul's CLI, which users and scripts rely on. The rest of the message
- * comes from the HTTP client.
+ * The prefix ("Error listing services") matches Consul's CLI, because users and scripts rely on that wording. The rest
+ * of the message comes from the HTTP client.
  */
 import { HanseError, messageOf } from '#base'
 import type { ApiResource, ClientResponse, HttpClient, Query, RequestOptions } from '#client'

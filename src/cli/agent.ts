@@ -21,7 +21,7 @@ import { logOutput } from './log-output.ts'
 import { writePidFile } from './pid-file.ts'
 import { isInterruption } from './signals.ts'
 
-/** Runs an operation on a file that the configuration names, and converts any error. @throws FILE_UNWRITABLE */
+/** Runs an operation on a file named in the configuration. @throws FILE_UNWRITABLE if the operation fails */
 function withFile<T>(path: string, work: () => T): T {
   try {
     return work()
@@ -51,7 +51,8 @@ async function serve(
         log.error('reload failed, keeping the previous configuration', { error: messageOf(error) }),
       )
   }
-  // Install the handler before startup, which can be slow: the configuration files may change in the meantime.
+  // Install the SIGHUP handler before starting the server. Startup can be slow, and the configuration files may change
+  // while it is running.
   process.on('SIGHUP', reload)
   const emptied = (paths: readonly string[]) =>
     log.warn('automatic reload paused because a file became empty; use SIGHUP or `hanse reload` to load it anyway', {

@@ -1,5 +1,6 @@
 /**
- * Flags and environment variables shared by all commands that call an agent, and the HTTP client built from them.
+ * Flags and environment variables shared by all commands that call an agent, and the HTTP client that these settings
+ * configure.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -112,7 +112,7 @@ export interface CommandContext extends CommandIo {
 export interface Command {
   /** The words after `hanse`, such as "catalog services". */
   readonly name: string
-  /** The positional arguments in the usage line. */
+  /** How the positional arguments are shown in the usage line. */
   readonly usage?: string
   /** Description below the usage line, if the summary in commands.ts is not enough. */
   readonly help?: string
@@ -191,7 +191,7 @@ export function checkArgs(command: Command, args: readonly string[]): void {
   throw cliError('ARGUMENT_COUNT', { name: command.name, wanted: String(wanted), given: args.length, usage })
 }
 
-/** A word shorter than this is not completed to a known word when a correction is suggested. */
+/** Minimum length of a mistyped word for `closestMatch()` to suggest a known word that starts with it. */
 const MIN_PREFIX_CHARACTERS = 3
 
 /**

@@ -3,10 +3,13 @@
  */
 import type { Command } from './command.ts'
 
-/** The summary of a command. Its module is imported only when the command runs. */
+/** A command's one-line summary and lazy loader. The command's module is imported only when the command runs. */
 export interface CommandEntry {
   readonly summary: string
-  /** Marks a long-running daemon. Its output is a log that may drop lines, and SIGHUP does not terminate it. */
+  /**
+   * Marks the command as a long-running daemon. A daemon's output is a log that may drop lines, and SIGHUP does not
+   * terminate the daemon.
+   */
   readonly isService?: true
   load(): Promise<{ readonly command: Command }>
 }

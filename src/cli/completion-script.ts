@@ -11,10 +11,7 @@ type CommandWithSummary = Command & { readonly summary: string }
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
-/**
- * The completions offered after the command words in `words`: the subcommands that can follow, and that command's
- * flags.
- */
+/** The completions offered once the user has typed the command in `words`: that command's subcommands and flags. */
 interface CompletionPoint {
   readonly words: string
   readonly next: readonly string[]
@@ -53,7 +50,8 @@ function cases(places: readonly CompletionPoint[]): string {
 /**
  * Renders the bash script. zsh runs the same script through bashcompinit.
  *
- * The command is the longest known prefix of the line. The remaining words are arguments.
+ * The script takes the longest prefix of the command line that names a known command, and treats the remaining words as
+ * arguments.
  */
 function bash(places: readonly CompletionPoint[]): string {
   return `_hanse() {
@@ -86,8 +84,8 @@ ${bash(places)}`
 }
 
 /**
- * Renders the fish script. fish evaluates a condition for each candidate: the line must have these command words and no
- * further subcommand.
+ * Renders the fish script. Each completion has a condition that fish evaluates: the command line must contain the
+ * completion's parent command and no further subcommand.
  */
 function fish(commands: readonly CommandWithSummary[], places: readonly CompletionPoint[]): string {
   const quoted = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`

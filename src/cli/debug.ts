@@ -1,8 +1,8 @@
 /**
  * `hanse debug`: captures an agent's diagnostics, metrics and logs over a period, in one archive for troubleshooting.
  *
- * The archive contains only responses that the API also gives to other commands, so it has no secrets. Names, addresses
- * and log lines are not redacted.
+ * The archive contains only API responses that other commands can fetch too, so the archive contains no secrets. Names,
+ * addresses and log lines are not redacted.
  */
 import { createReadStream, createWriteStream, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
@@ -20,7 +20,7 @@ import { cliError } from './errors.ts'
 
 const DURATION_MS = 300_000
 const INTERVAL_MS = 30_000
-/** Limit for the captured debug log, which grows quickly on a busy agent. Later lines are dropped. */
+/** Size limit of the captured debug log, which grows quickly on a busy agent. Lines beyond the limit are dropped. */
 const MAX_LOG_BYTES = 256 * 1024 * 1024
 const NS_PER_MS = 1e6
 const MS_PER_S = 1000
@@ -37,7 +37,7 @@ interface DebugFile {
   readonly query?: Query
 }
 
-/** For each -capture target that is fetched only once: its API requests and output files. */
+/** The API requests and output files of each -capture target that is fetched only once. */
 const STATIC_TARGETS: Readonly<Record<string, readonly DebugFile[]>> = {
   agent: [{ file: 'agent.json', path: AGENT_SELF.path }],
   host: [{ file: 'host.json', path: '/v1/agent/host' }],
@@ -142,7 +142,10 @@ function makeDirectory(path: string): void {
   }
 }
 
-/** The files of one capture. If a target fails, the failure is printed and recorded, and the other targets continue. */
+/**
+ * The files of one debug capture. If a -capture target fails, the failure is printed and recorded, and the other
+ * targets continue.
+ */
 class Capture {
   readonly files: string[] = []
   readonly #context: CommandContext

@@ -13,7 +13,7 @@ export interface NewFile {
   readonly mode: number
 }
 
-/** `kept`: the file already existed with the same content. */
+/** The result of writing one file. `kept` means that the file already existed with the same content. */
 export type FileOutcome = 'saved' | 'kept' | 'replaced'
 
 /**
@@ -52,7 +52,7 @@ function presentText(path: string): string | undefined {
 
 function writeTemporary({ text, mode }: NewFile, path: string): void {
   mkdirSync(dirname(path), { recursive: true })
-  // A temporary file left by an interrupted run may be readable by other users.
+  // Delete any temporary file left by an interrupted run, because that file may be readable by other users.
   rmSync(path, { force: true })
   writeFileSync(path, text, { mode, flag: 'wx' })
   chmodSync(path, mode)

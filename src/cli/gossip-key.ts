@@ -13,7 +13,7 @@ export async function unusedKeyWarning(
   key: string | undefined,
 ): Promise<string | undefined> {
   if (!dataDir || !key) return undefined
-  // Imported lazily: this is server code that other commands do not need.
+  // Imported lazily, because the gossip module is server code that other commands do not need.
   const { storedKeyringLacksKey: hasOtherGossipKeys } = await import('#gossip')
   try {
     if (!(await hasOtherGossipKeys(dataDir, key))) return undefined

@@ -9,8 +9,8 @@ import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
 /**
- * Maximum size of a command's input. It is far above the server's limit for one KV value, because the input can be a
- * whole `kv export`.
+ * Maximum size of a command's input. The limit is far above the server's limit for one KV value, because the input can
+ * be a whole `kv export`.
  */
 export const MAX_INPUT_BYTES = 256 * 1024 * 1024
 

@@ -52,8 +52,8 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
   const pools = await agent.get('Error listing keys', KEYRING, query)
   for (const pool of pools) {
     const keys = Object.entries((primary ? pool.PrimaryKeys : pool.Keys) ?? {})
-    // Skip a failed pool only if it reported no keys. If some of its members responded, the result has keys as well as
-    // an error.
+    // Skip a failed gossip pool only if it reported no keys. If some of the pool's members responded, the pool's result
+    // has keys as well as an error.
     if (keys.length === 0 && pool.Error !== '') continue
     const lines = keys
       .sort(([a], [b]) => (a < b ? -1 : 1))

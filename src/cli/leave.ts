@@ -1,5 +1,5 @@
 /**
- * `hanse leave`: makes the agent leave its pools gracefully and stop.
+ * `hanse leave`: makes the agent leave its gossip pools gracefully and stop.
  */
 import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'

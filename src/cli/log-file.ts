@@ -18,7 +18,7 @@ export class LogFile {
   readonly #rotation: LogRotation
   readonly #clock: Clock
   #file: number
-  /** Size of the file, or the bytes written since the last failed rotation. */
+  /** The size of the log file or, if a rotation has failed, the number of bytes written since that failure. */
   #bytes: number
   #sinceMs: number
   readonly #lines = new LossyLineWriter((text) => writeWhole(this.#file, text))
@@ -88,7 +88,7 @@ export class LogFile {
   }
 }
 
-/** An external tool may have moved or deleted the file. */
+/** Renames a file, and ignores a missing source file: an external tool may have moved or deleted the log file. */
 function renameUnlessGone(from: string, to: string): void {
   try {
     renameSync(from, to)

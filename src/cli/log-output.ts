@@ -14,7 +14,9 @@ export function writeWhole(file: number, text: string): void {
   for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at)
 }
 
-/** Writes lines, counts those that fail, and reports the count as soon as a write succeeds again. */
+/**
+ * Writes log lines and counts the lines that could not be written. Reports the count as soon as a write succeeds again.
+ */
 export class LossyLineWriter {
   readonly #write: (text: string) => void
   #lost = 0

@@ -22,7 +22,7 @@ function required(flags: Flags, name: string): string {
 /** Writes the file atomically. @throws FILE_UNWRITABLE */
 function writeSecret(path: string, secret: string): void {
   try {
-    // An existing file may be readable by other users, or may be a symlink.
+    // Delete any existing temporary file first, because it may be readable by other users or may be a symlink.
     rmSync(`${path}.new`, { force: true })
     writeFileSync(`${path}.new`, secret, { mode: SECRET_FILE_MODE, flag: 'wx' })
     renameSync(`${path}.new`, path)

@@ -43,7 +43,9 @@ function rowOf(member: Member): Row {
 
 const order = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
-/** Servers first, then the default partition, then by segment, partition and name. */
+/**
+ * Sort order of the rows: servers first, then members of the default partition, then by segment, partition and name.
+ */
 function compare(a: Row, b: Row): number {
   const rank = (yes: boolean) => (yes ? 0 : 1)
   return (
@@ -58,7 +60,7 @@ function compare(a: Row, b: Row): number {
 function standard(rows: readonly Row[]): string {
   const head = ['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', 'Partition', 'Segment']
   const cells = rows.map(({ name, address, status, type, tags, partition, segment }) => {
-    // The tag is "version:revision".
+    // The `build` tag has the form "version:revision".
     const build = (tags.build ?? '').split(':')[0] ?? ''
     return [name, address, status, type, build, tags.vsn ?? '', tags.dc ?? '', partition, segment]
   })

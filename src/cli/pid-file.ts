@@ -1,6 +1,6 @@
 /**
- * The server's PID file. A failed start restores the previous content, which may belong to a server that is still
- * running.
+ * The server's PID file. A failed start restores the file's previous content, which may be the PID of a server that is
+ * still running.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 
@@ -19,7 +19,7 @@ export function writePidFile(path: string): PidFile {
   const before = read()
   write(own)
   const remove = () => {
-    // Remove the file only if it still has this process's ID. Another server may have overwritten it.
+    // Remove the PID file only if it still contains this process's ID. Another server may have overwritten the file.
     if (read() === own) rmSync(path, { force: true })
   }
   return { remove, restore: () => (before === undefined || read() !== own ? remove() : write(before)) }

@@ -134,8 +134,8 @@ export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): 
   const words = process.argv.slice(2)
   const signal = installSignalHandlers({ isService: isService(words), isHungUp })
   /**
-   * The first write error on standard output, other than EPIPE. The command continues, so that its changes are not left
-   * half done.
+   * The first write error on standard output, other than EPIPE. The command continues after such an error, so that the
+   * command's changes are not left half done.
    */
   let lost = ''
   stdout.on('error', (error) => {

@@ -8,7 +8,7 @@ import { AGENT_SELF, clientError, type Query } from '#client'
 import { ACLReplicationStatus } from '#codec'
 import type { AgentApi } from './agent-api.ts'
 
-/** HTTP status of a failed check-and-set. Servers that do not support `?cas=` never return it. */
+/** HTTP status of a failed check-and-set. Servers that do not support `?cas=` never return this status. */
 const STATUS_CAS_CONFLICT = 409
 const MAX_TRIES = 5
 const REPLICATION = { path: '/v1/acl/replication', kind: ACLReplicationStatus } as const

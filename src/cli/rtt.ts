@@ -69,7 +69,7 @@ export const command: Command = {
       const [first = '', second = await ownName(agent, wan)] = args
       const all = await coordinates(agent, wan)
       const [a, b] = [coordinateOf(all, first, wan), coordinateOf(all, second, wan)]
-      // Imported lazily: this is the only command that needs gossip/.
+      // Imported lazily, because `rtt` is the only command that needs the gossip module.
       const { coordinateDistanceS } = await import('#gossip')
       const seconds = coordinateDistanceS({ ...a, Vec: a.Vec ?? [] }, { ...b, Vec: b.Vec ?? [] })
       const kind = wan ? 'WAN' : 'LAN'

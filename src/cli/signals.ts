@@ -16,7 +16,7 @@ interface HangupOptions {
    * keeps running.
    */
   readonly isService: boolean
-  /** Whether SIGHUP has already arrived. */
+  /** Whether SIGHUP arrived before the signal handlers were installed. */
   readonly isHungUp: boolean
 }
 
@@ -56,7 +56,10 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
   return abort.signal
 }
 
-/** Whether an error was caused only by a signal: the abort reason is the error itself or is in its cause chain. */
+/**
+ * Whether an error is only the result of an interrupt: the signal's abort reason is the error itself or is in the
+ * error's cause chain.
+ */
 export function isInterruption(error: unknown, signal: AbortSignal): boolean {
   if (!signal.aborted) return false
   for (let cause = error; cause !== undefined; cause = cause instanceof Error ? cause.cause : undefined) {

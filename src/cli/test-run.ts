@@ -12,7 +12,10 @@ export interface CannedResponse {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** Responses by "METHOD path?query". A list is served in order, and its last response repeats. */
+/**
+ * Responses keyed by "METHOD path?query". If the value is a list, the responses are served in order and the last
+ * response repeats.
+ */
 export type CannedResponses = Readonly<Record<string, CannedResponse | readonly CannedResponse[]>>
 
 /** A request that the fake agent received. */
@@ -61,7 +64,10 @@ function startServer(answers: CannedResponses, asked: RecordedCliRequest[]): Pro
   return new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)))
 }
 
-/** Returns a stream that records its output twice: in its own buffer and in the interleaved buffer. */
+/**
+ * Returns a stream that records its output in two buffers: `own` for this stream alone, and `both` for standard output
+ * and standard error interleaved.
+ */
 function recordingStream(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
   const kept = new Writable({
     write(chunk: Buffer, _, done) {

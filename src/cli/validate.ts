@@ -62,7 +62,9 @@ configured ports are free and the configured directories are writable.`,
   },
 }
 
-/** Runs a test that reads files, and returns false if the test throws. The read error is reported separately. */
+/**
+ * Runs a predicate that reads files, and returns false if the predicate throws. The read error is reported separately.
+ */
 function isReadable(test: () => boolean): boolean {
   try {
     return test()

@@ -1,7 +1,8 @@
 /**
  * The public gossip types: pools, members, events and options.
  *
- * A pool runs in the gossip worker thread. The main thread holds a mirror of its members and sends it requests.
+ * A pool runs in the gossip worker thread. The main thread holds a mirror of the pool's members and sends requests to
+ * the gossip thread.
  */
 import type { Duplex } from 'node:stream'
 import type { Logger, Metrics } from '#base'
@@ -97,7 +98,7 @@ export type GossipEvent =
 
 /** The aggregated responses of a pool's members to a keyring operation. */
 export interface KeyringResult {
-  /** Messages by node name, for nodes that returned one. */
+  /** The messages that nodes returned, by node name. Nodes that returned no message are omitted. */
   readonly messages: Readonly<Record<string, string>>
   /** Base64 key → number of nodes that hold it. */
   readonly keys: Readonly<Record<string, number>>
@@ -109,7 +110,8 @@ export interface KeyringResult {
 }
 
 /**
- * Manages the gossip encryption keys of all members. To rotate: install the new key, use it, then remove the old one.
+ * Manages the gossip encryption keys of all members. To rotate: install the new key, make it the primary key with
+ * `use`, then remove the old key.
  */
 export interface KeyOperations {
   list(options?: { relayFactor?: number }): Promise<KeyringResult>
@@ -136,7 +138,7 @@ export interface QueryResult {
   readonly responses: readonly { readonly from: string; readonly payload: Buffer }[]
 }
 
-/** The number of addresses joined, and the errors for the others. */
+/** The number of addresses that were joined, and the errors for the addresses that failed. */
 export interface JoinResult {
   readonly joined: number
   readonly errors: readonly string[]
@@ -147,10 +149,13 @@ export interface GossipPool {
   readonly name: PoolName
   readonly localName: string
   readonly bindAddress: string
-  /** The bound port, even if port 0 was requested. */
+  /** The port that the pool is bound to. If port 0 was requested, this is the port that the OS chose. */
   readonly port: number
   readonly encrypted: boolean
-  /** All members including this node, from the mirror. Returns the same array until something changes. */
+  /**
+   * Returns all members, including this node, from the main thread's mirror. Returns the same array until a member
+   * changes.
+   */
   members(): readonly Member[]
   /** Looks up a member by its exact name. */
   member(name: string): Member | undefined
@@ -177,13 +182,13 @@ export interface GossipPool {
   /** The last coordinate received from a member. */
   coordinateOf(name: string): Coordinate | undefined
   stats(): Promise<Readonly<Record<string, string>>>
-  /** Returns a function that removes the listener. */
+  /** Adds an event listener. Returns a function that removes the listener. */
   on(listener: (event: GossipEvent) => void): () => void
 }
 
 /** Tunnels WAN gossip through mesh gateways. It runs on the main thread, which has the TLS certificates. */
 export interface WanCarrier {
-  /** Best effort, like UDP. */
+  /** Sends a gossip packet to a server. Delivery is best effort, as with UDP. */
   sendPacket(node: string, datacenter: string, bytes: Uint8Array): void
   /** Opens a stream for one exchange with a server. Node "*" means any server in the datacenter. */
   exchange(node: string, datacenter: string): Promise<Duplex>
@@ -192,14 +197,14 @@ export interface WanCarrier {
 /** A pool's bind address, advertise address and tags. */
 export interface PoolOptions {
   readonly bindAddress: string
-  /** 0 picks a free port, the same for UDP and TCP. */
+  /** The port to bind for both UDP and TCP. 0 picks a port that is free for both. */
   readonly bindPort: number
   readonly advertiseAddress?: string
   readonly advertisePort?: number
   readonly tags: Readonly<Record<string, string>>
   /** Allowed CIDRs ("10.0.0.0/8") for members and gossip traffic; empty or absent allows all. */
   readonly allowedNetworks?: readonly string[]
-  /** Defaults to the pool's own profile. */
+  /** The timing profile. Defaults to the profile with the same name as the pool (`lan` or `wan`). */
   readonly profile?: TimingProfile
   readonly timing?: Partial<GossipTiming>
 }
@@ -210,9 +215,12 @@ export interface GossipOptions {
   readonly datacenter: string
   readonly nodeId: string
   readonly lan: PoolOptions
-  /** Servers only. The WAN name is `<nodeName>.<datacenter>`. */
+  /** The WAN pool's options, which only servers set. A node's name in the WAN pool is `<nodeName>.<datacenter>`. */
   readonly wan?: PoolOptions & { readonly carrier?: WanCarrier }
-  /** Base64 keys, primary first. A keyring file in `dataDir` takes precedence. Absent: no encryption. */
+  /**
+   * Each pool's encryption keys in base64, primary key first. A keyring file in `dataDir` takes precedence. Without
+   * keys, gossip is not encrypted.
+   */
   readonly keyrings?: { readonly lan?: readonly string[]; readonly wan?: readonly string[] }
   /** Keyrings and known members are persisted in `<dataDir>/serf/`. If absent, nothing is persisted. */
   readonly dataDir?: string
@@ -229,9 +237,12 @@ export interface Gossip {
   readonly wan?: GossipPool
   /** Delivers one WAN packet that arrived on the TLS port. */
   receiveWanPacket(bytes: Uint8Array): void
-  /** Delivers a WAN stream that arrived on the TLS port. It is closed after the exchange. */
+  /** Delivers a WAN stream that arrived on the TLS port. The stream is closed after the exchange. */
   acceptWanStream(stream: Duplex): void
-  /** Resolves when the thread has exited: with undefined after shutdown(), otherwise with the reason. Never rejects. */
+  /**
+   * Resolves when the gossip thread has exited. The value is undefined after shutdown(), and is otherwise the reason
+   * for the exit. Never rejects.
+   */
   readonly ended: Promise<string | undefined>
   /** Closes the sockets and stops the thread. Without a prior leave(), other members see this node as failed. */
   shutdown(): Promise<void>

@@ -21,7 +21,7 @@ import {
 } from './thread-messages.ts'
 import { WanStreams } from './wan/wan-streams.ts'
 
-/** Maximum number of requests in flight to the thread; further ones are rejected. */
+/** Maximum number of requests in flight to the gossip thread. Further requests are rejected. */
 export const MAX_PENDING_REQUESTS = 10_000
 
 /**
@@ -106,7 +106,7 @@ class ThreadClient {
     }
   }
 
-  // Buffers messages that arrive before `ready`, such as the pools' first members.
+  // Buffers the messages that the gossip thread sends before its `ready` message, such as the pools' initial members.
   readonly #early: FromThread[] = []
   #readyYet = false
 

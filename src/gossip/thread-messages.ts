@@ -7,7 +7,10 @@ import type { CoreEvent } from './pool/effects.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import type { KeyOperation } from './serf/key-queries.ts'
 
-/** Passed to the thread as `workerData`. It contains keys, so it must never go through arguments or the environment. */
+/**
+ * The options passed to the gossip thread as `workerData`. They contain encryption keys, so they must never be passed
+ * through command-line arguments or the environment.
+ */
 export interface ThreadOptions {
   readonly nodeName: string
   readonly datacenter: string
@@ -32,7 +35,7 @@ export type PoolRequest =
   | {
       readonly op: 'keys'
       readonly operation: KeyOperation
-      /** Base64; "" for list-keys. */
+      /** The gossip encryption key in base64; "" for list-keys. */
       readonly key: string
       readonly relayFactor: number
     }
@@ -127,7 +130,10 @@ export function fromErrorMessage({ code, status, message, hint, facts }: ErrorMe
   return new HanseError(code, row, facts)
 }
 
-/** Copies bytes into their own buffer. Posting a slice of a pooled buffer would clone the whole pool. */
+/**
+ * Copies bytes into a separate ArrayBuffer. Posting a slice of Node's shared Buffer pool to another thread would clone
+ * the whole Buffer pool.
+ */
 export function copyForThread(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }

@@ -59,8 +59,8 @@ class GossipThread {
   /** Serializes the writes of keyring files. */
   #saving: Promise<void> = Promise.resolve()
   /**
-   * WAN members that claim this datacenter's name but are not in its LAN pool, which suggests a duplicate datacenter
-   * name. Each maps to the number of consecutive checks that found the member.
+   * WAN members that claim this datacenter's name but are not in the local LAN pool, which suggests a duplicate
+   * datacenter name. Each member maps to the number of consecutive checks that found the member.
    */
   #duplicates = new Map<string, number>()
   // Outbound streams have even IDs; inbound streams, accepted by the main thread, have odd IDs.

@@ -13,7 +13,7 @@ import { filesOf } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import type { DatacenterPlan } from './plan.ts'
 
-/** The process that uses a token. Also the name of its file, `<owner>.token`. */
+/** The process that uses a token. The owner also determines the token's file name, `<owner>.token`. */
 export type TokenOwner = 'bootstrap' | 'replication' | 'mesh-gateway' | 'demo-service' | 'dns'
 type MadeOwner = Exclude<TokenOwner, 'bootstrap'>
 
@@ -45,8 +45,8 @@ export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | und
 }
 
 /**
- * Returns a token's secret. A new secret is saved before it is sent to the server, so that a created token is never
- * lost.
+ * Returns a token's SecretID. A new SecretID is saved to the token file before it is sent to the server, so that a
+ * created token is never lost.
  */
 function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
   const held = readToken(plan, owner)
@@ -57,7 +57,8 @@ function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
 }
 
 /**
- * Creates an object unless it already exists. @throws UP_REFUSED, without the request body, which may contain a secret
+ * Creates an object unless it already exists. @throws UP_REFUSED. The error omits the request body, which may contain a
+ * secret.
  */
 async function createIfMissing(client: HttpClient, path: string, body: object, there: RegExp): Promise<void> {
   const answer = await client.request('PUT', path, { body })
@@ -118,7 +119,7 @@ export async function setDnsToken(client: HttpClient, plan: DatacenterPlan): Pro
 }
 
 /**
- * Returns how a token was revoked, or undefined if it still has permissions.
+ * Returns a description of how a token was revoked, or undefined if the token still has permissions.
  *
  * @param client - a client that uses the token
  * @throws if the server cannot resolve the token

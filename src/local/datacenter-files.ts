@@ -18,7 +18,9 @@ import { type DatacenterPlan, type LocalSecuritySettings, type ServerPlan, serve
 
 const CA_DAYS = 1825
 const CERTIFICATE_DAYS = 365
-/** On resume, a certificate that expires within this time is reissued. */
+/**
+ * When a federation is resumed from its data directory, a certificate that expires within this many days is reissued.
+ */
 const RENEWAL_DAYS = 90
 const DAY_MS = 86_400_000
 const DOMAIN = 'consul'
@@ -33,11 +35,13 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
     key: join(directory, 'server-key.pem'),
     secret: join(directory, 'federation-secret.yaml'),
     /**
-     * A marker file that exists while the temporary deny intention of the startup verification is in place. If a later
-     * start finds the file, it deletes that intention.
+     * A marker file that exists while the temporary deny intention of the startup verification is in place. A later
+     * start that finds the file deletes that intention.
      */
     denial: join(directory, 'denied-by-verification'),
-    /** Exists once the first start has created its tokens, policies and config entries. */
+    /**
+     * A marker file that exists once the first start has created the datacenter's tokens, policies and config entries.
+     */
     seeded: join(directory, 'seeded'),
     log: (process: string) => join(directory, `${process}.log`),
     server: (position: number) => {
@@ -48,7 +52,7 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
         name,
       }
     },
-    /** Contains a token's SecretID. */
+    /** Returns the path of the file that contains the SecretID of the token of `owner`. */
     token: (owner: string) => join(directory, `${owner}.token`),
   }
 }
@@ -69,7 +73,7 @@ export interface DatacenterSetupData {
   readonly gossipKey: string | undefined
   readonly primaryDatacenter: string
   readonly primaryGateways: readonly string[]
-  /** Whether ACLs are enabled. A secondary then also has a `replicationToken`. */
+  /** Whether ACLs are enabled. If they are, a secondary's setup data also includes `replicationToken`. */
   readonly acls: boolean
   readonly replicationToken: string | undefined
 }
@@ -132,7 +136,10 @@ function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
   writeSecret(files.key, certificate.keyPem)
 }
 
-/** Reissues a resumed datacenter's certificate if it has expired or expires soon. */
+/**
+ * Reissues the certificate of a datacenter that is resumed from an earlier run, if the certificate has expired or
+ * expires soon.
+ */
 export function renewCertificate(plan: DatacenterPlan): void {
   const { cert } = filesOf(plan)
   const [certificate] = certificatesFromPem(readFileSync(cert, 'utf8'), cert)
@@ -157,7 +164,8 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
   for (const position of serversOf(plan).keys()) {
     const { config } = filesOf(plan).server(position)
     const held = readFileSync(config, 'utf8')
-    // Edit the text without parsing it, so that the server reports any syntax error with its line number.
+    // Edit the configuration as text, without parsing it, so that the server reports any syntax error with the line
+    // number.
     const amended = held.replace(
       /"(\w+)"(\s*:\s*)("(?:[^"\\\n]|\\["\\])*")/g,
       (_, key: string, colon: string, value: string) => {
@@ -184,7 +192,7 @@ export function replaceReplicationToken(plan: DatacenterPlan, former: string, to
   amendConfigs(plan, (key, value) => (key === 'replication' && value === former ? token : value))
 }
 
-/** A server and its position among the datacenter's servers. */
+/** A server and its index in the datacenter's list of servers. */
 export interface ServerPosition {
   readonly plan: DatacenterPlan
   readonly server: ServerPlan

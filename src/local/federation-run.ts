@@ -67,7 +67,7 @@ export class FederationRun {
   readonly #processes: LocalProcess[] = []
   readonly #clients = new Map<string, HttpClient>()
   #managementToken: string | undefined
-  /** Processes whose exit does not stop the federation. */
+  /** Processes that are restarted when they exit, instead of stopping the federation. */
   readonly #restartable = new Set<LocalProcess>()
   /** The datacenters that completed their first start in an earlier run. */
   readonly #seeded: ReadonlySet<DatacenterPlan>
@@ -114,7 +114,7 @@ export class FederationRun {
   }
 
   /**
-   * Starts all processes and resolves once every datacenter can query every other. @throws UP_PROCESS_ENDED,
+   * Starts all processes and resolves once every datacenter can query every other datacenter. @throws UP_PROCESS_ENDED,
    * UP_REVOKED, UP_TIMEOUT
    */
   async start(): Promise<void> {
@@ -158,7 +158,10 @@ export class FederationRun {
     return Promise.race(this.#processes.filter((each) => !this.#restartable.has(each)).map((each) => each.failed))
   }
 
-  /** Starts one of several servers and restarts it whenever it exits. The other servers keep serving meanwhile. */
+  /**
+   * Starts a server in a datacenter with several servers, and restarts the server whenever it exits. The other servers
+   * keep serving meanwhile.
+   */
   #startRestartableServer(plan: DatacenterPlan, position: number): void {
     const { name, config } = filesOf(plan).server(position)
     const process = this.#start(plan, name, ['agent', '-config-file', config])
@@ -195,7 +198,10 @@ export class FederationRun {
     )
   }
 
-  /** Creates the tokens: from scratch in the primary, and using only the federation secret in a secondary. */
+  /**
+   * Creates a datacenter's ACL tokens. The primary creates them from scratch. A secondary creates them using only the
+   * federation secret.
+   */
   async #createTokens(plan: DatacenterPlan): Promise<void> {
     const { name, primary } = plan
     const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
@@ -245,7 +251,7 @@ export class FederationRun {
       const path = filesOf(plan).token(owner)
       const reason = `${how}, and ${effect}`
       // A revoked replication or DNS token causes only a warning. The servers persist these two tokens, so the user may
-      // already have replaced them through the API.
+      // already have replaced the revoked token through the API.
       if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
       this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
     }
@@ -267,13 +273,14 @@ export class FederationRun {
 
   async #startDatacenter(plan: DatacenterPlan): Promise<void> {
     const { ports, name } = plan
-    // Start the demo service before registering it, because a failed check is retried only after ten seconds.
+    // Start the demo service before registering it, because a failed health check is retried only after ten seconds.
     this.#startDemo(plan)
     await this.#startServer(plan)
     for (const [position, server] of gatewayServersOf(plan).entries()) this.#startGateway(plan, server, position)
     const http = `127.0.0.1:${ports.http}`
     const sidecar = [...this.#proxy(plan, 0, 0), '-proxy-id', sidecarOf(name), '-http-addr', http]
-    // The built-in sidecar waits for its registration, but Envoy can start only after it.
+    // The built-in sidecar can start now, because it waits until it is registered. Envoy can start only after the
+    // registration.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#withClient(plan, readToken(plan, 'demo-service'), (client) =>
       this.#until(`the registration of hello-${name}`, () =>
@@ -301,7 +308,7 @@ export class FederationRun {
    * Returns the command line that starts a proxy with the selected data plane.
    *
    * @param server - index of the server that configures the proxy
-   * @param admin - index of its admin port, for Envoy
+   * @param admin - for Envoy, the index of the proxy's admin port
    */
   #proxy({ envoy }: DatacenterPlan, server: number, admin: number): readonly string[] {
     if (!envoy) return ['connect', ...BUILT_IN_PROXY_ARGS]
@@ -326,7 +333,8 @@ export class FederationRun {
         SidecarService: {
           Port: ports.sidecar,
           Proxy: { Upstreams: [upstream] },
-          // The default check interval of ten seconds would delay the first call too long.
+          // Define the sidecar's checks explicitly, because the default check interval of ten seconds would delay the
+          // first call too long.
           Checks: [
             { Name: 'Connect Sidecar Listening', TCP: `127.0.0.1:${ports.sidecar}`, Interval: '1s' },
             { Name: `Connect Sidecar Aliasing hello-${name}`, AliasService: `hello-${name}` },
@@ -363,8 +371,8 @@ export class FederationRun {
     args: readonly string[],
     env: Readonly<Record<string, string | undefined>>,
   ): LocalProcess {
-    // An interrupted startup continues briefly in the background. It must not start more processes, because nothing
-    // would stop them.
+    // An interrupted startup continues briefly in the background. The startup must not start more processes then,
+    // because nothing would stop them.
     if (this.#stopping) throw new Error('the federation is being stopped')
     return startProcess({ name: `${name} of ${plan.name}`, command, args, logFile: filesOf(plan).log(name), env })
   }
@@ -415,7 +423,8 @@ export class FederationRun {
       const to = `hello-${name}`
       const all = await this.client(primary).get(INTENTIONS)
       if (all.some(({ DestinationName }) => DestinationName === to)) continue
-      // Use the intentions API, as the CLI does: `intention create` cannot extend intentions written as a config entry.
+      // Use the intentions API, as the CLI does, because `intention create` cannot add to intentions that were written
+      // as a config entry.
       await this.client(primary).expect('POST', INTENTIONS.path, {
         body: { SourceName: '*', DestinationName: to, Action: 'allow' },
       })

@@ -11,7 +11,7 @@ import { localError } from './errors.ts'
 const HOST = '127.0.0.1'
 const LOWEST_PORT = 10_240
 const PORTS = 32_768 - LOWEST_PORT
-/** Random attempts per port before giving up. */
+/** Number of random ports to try for each requested port before giving up. */
 const MAX_DRAWS = 200
 
 function listen(port: number): Promise<Server> {
@@ -24,7 +24,10 @@ function listen(port: number): Promise<Server> {
 
 const close = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
 
-/** Ports already handed out by this process, whose servers may not have bound them yet. */
+/**
+ * Ports that `freePorts()` has already returned in this process. The servers that use these ports may not have bound
+ * them yet.
+ */
 const given = new Set<number>()
 
 async function hold(): Promise<readonly [port: number, server: Server]> {
@@ -41,7 +44,9 @@ async function hold(): Promise<readonly [port: number, server: Server]> {
   throw localError('UP_NO_FREE_PORT', { draws: MAX_DRAWS }, last)
 }
 
-/** Returns ports that are currently free. A process never gets the same port twice. @throws UP_NO_FREE_PORT */
+/**
+ * Returns ports that are currently free. Never returns the same port twice within one process. @throws UP_NO_FREE_PORT
+ */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = []
   while (ports.length < count) {

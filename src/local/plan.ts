@@ -1,6 +1,6 @@
 /**
- * The plan of a local federation: its datacenters, ports and directories. It is saved, so that `-data-dir` can resume
- * it.
+ * The plan of a local federation: its datacenters, ports and directories. The plan is saved, so that `-data-dir` can
+ * resume the federation.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ export interface ServerPorts {
   readonly gateway: number
 }
 
-/** The ports of a datacenter's first server, plus those of its demo service and sidecar. */
+/** The ports of a datacenter's first server, plus the ports of the datacenter's demo service and its sidecar. */
 export interface DatacenterPorts extends ServerPorts {
   readonly demo: number
   /** The inbound mTLS listener of the demo service's sidecar. */
@@ -49,24 +49,24 @@ export interface DatacenterPlan {
   readonly primary: boolean
   /** Node name of the first server. */
   readonly node: string
-  /** The remaining servers. */
+  /** The datacenter's servers other than the first. */
   readonly others: readonly ServerPlan[]
   /** The directory for configuration, certificates, data and logs. */
   readonly directory: string
   readonly ports: DatacenterPorts
-  /** Undefined if the built-in proxies are the data plane. */
+  /** The ports for Envoy. Undefined if the built-in proxies are the data plane. */
   readonly envoy?: EnvoyPorts
 }
 
 /** The federation's optional security features. TLS between servers is always enabled. */
 export interface LocalSecuritySettings {
-  /** ACLs with a default deny policy. */
+  /** Whether ACLs are enabled, with a default deny policy. */
   readonly acls: boolean
   readonly gossipEncryption: boolean
 }
 
 export interface LocalPlan extends LocalSecuritySettings {
-  /** The first entry is the primary. */
+  /** The federation's datacenters. The first entry is the primary. */
   readonly datacenters: readonly DatacenterPlan[]
 }
 
@@ -110,8 +110,8 @@ export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: Datacente
 }
 
 /**
- * Mesh gateways per datacenter. With two, one gateway remains if the other fails together with the server that it is
- * registered with.
+ * Maximum number of mesh gateways per datacenter. With two gateways, one remains if a server fails together with the
+ * gateway registered on it.
  */
 const MAX_GATEWAYS = 2
 
@@ -184,7 +184,10 @@ export async function makePlan(
   return { ...safeguards, datacenters }
 }
 
-/** Multiple servers are named like the pods of a Kubernetes StatefulSet. */
+/**
+ * Returns a server's node name. If a datacenter has several servers, they are named like the pods of a Kubernetes
+ * StatefulSet.
+ */
 function nodeName(datacenter: string, position: number, servers: number): string {
   return servers === 1 ? `server-${datacenter}` : `consul-server-${position}`
 }
@@ -204,7 +207,7 @@ export async function requirePortsFree(plan: LocalPlan): Promise<void> {
   }
 }
 
-/** Saves a plan in its directory, so that it can be resumed. */
+/** Saves a plan in the data directory, so that the federation can be resumed. */
 export function savePlan(root: string, plan: LocalPlan): void {
   mkdirSync(root, { recursive: true, mode: 0o700 })
   for (const { directory } of plan.datacenters) mkdirSync(directory, { recursive: true, mode: 0o700 })

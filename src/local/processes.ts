@@ -11,7 +11,10 @@ import { localError } from './errors.ts'
 
 /** Path of the `hanse` executable. */
 export const HANSE = fileURLToPath(new URL('../../bin/hanse', import.meta.url))
-/** How long a process may take to stop before it is killed. An etcd member first tries to transfer leadership. */
+/**
+ * How long a process may take to stop before it is killed. The timeout is long, because a server's etcd member first
+ * tries to transfer leadership.
+ */
 const STOP_TIMEOUT_MS = 25_000
 const SHOWN_LOG_LINES = 6
 
@@ -32,8 +35,8 @@ export interface LocalProcess {
 }
 
 /**
- * Returns a child's environment, with the path of its ACL token file if it has one. The token itself is never put in
- * the environment, and any token inherited from the user's environment is removed.
+ * Returns a child's environment, with the path of the child's ACL token file if there is such a file. The token itself
+ * is never put in the environment, and any token inherited from the user's environment is removed.
  */
 export function withToken(
   env: Readonly<Record<string, string | undefined>>,

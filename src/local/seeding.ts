@@ -9,7 +9,8 @@ import { type DatacenterPlan, serversOf } from './plan.ts'
 
 function isMarked(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
-  // Earlier Hanse versions wrote no `seeded` marker. For them, check a file that they created only after seeding.
+  // Earlier Hanse versions wrote no `seeded` marker. For their data directories, check for a file that those versions
+  // created only after seeding.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
 }
 
@@ -33,7 +34,7 @@ export function isDataDeleted(plan: DatacenterPlan): boolean {
 /**
  * Returns the datacenters that are already seeded and must not be seeded again. If the data of all datacenters was
  * deleted, returns none. Deleting only a secondary's data does not change the result, because the primary has all
- * tokens. The markers are never reset, because the old data might be restored later.
+ * tokens. The `seeded` marker files are never removed, because the old data might be restored later.
  *
  * @throws UP_PRIMARY_EMPTIED if the primary's data is gone but a secondary still has data, which that secondary would
  *   not discard

@@ -19,7 +19,10 @@ import { HANSE } from './processes.ts'
 import { verify } from './verification.ts'
 
 const DEFAULT_DATACENTERS = 'dc1,dc2'
-/** Attempts to find free ports. Another process may take a port between its selection and its use. */
+/**
+ * Maximum number of attempts to make a plan with free ports. Another process may take a port after the port is selected
+ * and before it is bound.
+ */
 const MAX_PLANS = 5
 
 export interface UpOptions {
@@ -27,7 +30,10 @@ export interface UpOptions {
    * The datacenter names, such as "dc1,dc2". Defaults to those saved in the data directory, or else two datacenters.
    */
   readonly datacenters?: string
-  /** The directory to persist to and resume from. Defaults to a temporary directory that is deleted on exit. */
+  /**
+   * The directory in which the federation is persisted, and from which it is resumed. Defaults to a temporary directory
+   * that is deleted on exit.
+   */
   readonly dataDir?: string
   readonly basePort?: number
   /** Servers per datacenter. Defaults to the number saved in the data directory, or else 1. */
@@ -38,7 +44,7 @@ export interface UpOptions {
   readonly acls?: boolean
   /** Whether gossip is encrypted. Defaults to the setting saved in the data directory, or else true. */
   readonly gossipEncryption?: boolean
-  /** Exit after the verification. */
+  /** Whether to exit after the verification instead of keeping the federation running. */
   readonly check: boolean
   readonly env: Readonly<Record<string, string | undefined>>
   readonly print: (line: string) => void
@@ -47,7 +53,7 @@ export interface UpOptions {
 }
 
 /**
- * Starts and verifies a federation. Unless `check` is set, then runs it until the signal is aborted.
+ * Starts and verifies a federation. Unless `check` is set, the federation then runs until the signal is aborted.
  *
  * @returns the exit status: 0 if the verification succeeded, otherwise 1
  * @throws UP_ codes

@@ -104,7 +104,7 @@ async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered:
   }
 }
 
-/** Repeats the call until it succeeds or is refused, as expected, and prints the last attempt. */
+/** Repeats the demo service call until it has the outcome `wanted` (success or denial), and prints the last attempt. */
 async function callUntil(at: DatacenterPlan, wanted: 'answered' | 'refused', options: VerifyOptions): Promise<boolean> {
   const deadline = systemClock.nowMs() + INTENTION_PROPAGATION_MS
   let last = await call(at, options.signal)
@@ -131,8 +131,8 @@ async function runAndPrint(
 }
 
 /**
- * Verifies a cross-datacenter call: it succeeds, is refused after a deny intention is added, and succeeds again after
- * that is removed.
+ * Verifies a cross-datacenter call: the call succeeds, is denied after a deny intention is added, and succeeds again
+ * after the intention is removed.
  */
 export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
   const pair = [`hello-${at.name}`, `hello-${upstreamDatacenterOf(plan, at).name}`]
@@ -143,12 +143,12 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     options.print(known.output.trimEnd())
     return false
   }
-  // Detect a deny intention that an earlier verification created but could not delete, because it was interrupted and
-  // the servers stopped.
+  // Detect a deny intention left over from an earlier verification, which was interrupted and could not delete the
+  // intention before the servers stopped.
   const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
   if (leftOver && (await runAndPrint(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
-  // Delete the marker file. If it stayed, a later run could mistake a deny intention of the user's for a leftover and
-  // delete it.
+  // Delete the marker file. Otherwise a later run could mistake a deny intention that the user created for a leftover,
+  // and delete the user's intention.
   rmSync(denial, { force: true })
   if (known.code === 0 && !leftOver) {
     options.print(`\nSkipping the call from ${pair.join(' to ')}: you have an intention for it.`)
@@ -166,7 +166,8 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   writeFileSync(denial, '')
   const created = await runAndPrint(at, ['intention', 'create', '-deny', ...pair], options)
   if (created.code !== 0 && INTENTION_EXISTS.test(created.output)) {
-    // The user has created an intention in the meantime.
+    // The user has created an intention for the same two services in the meantime. Delete the marker file, so that a
+    // later run does not delete the user's intention.
     rmSync(denial)
     return false
   }

@@ -1,7 +1,7 @@
 /**
  * The functions of go-sockaddr address templates: sources of host addresses, filters and formatters.
  *
- * Source: the public documentation of go-sockaddr's templates, which Consul's users write.
+ * Source: the public documentation of go-sockaddr's templates, the syntax that Consul accepts in address settings.
  */
 import { compileRegex, RegexCompileError } from '#codec'
 import type { Machine, MachineAddress } from './files.ts'
@@ -20,7 +20,7 @@ import {
 
 /** A host address with its network. */
 interface NetworkAddress extends MachineAddress {
-  /** Whether its interface has the default route. */
+  /** Whether the address belongs to the interface that has the default route. */
   readonly isDefault: boolean
   /** The interface's Linux flag bits, as listed in `IFF`. */
   readonly flags: number
@@ -35,7 +35,7 @@ export class TemplateProblem extends Error {}
 
 type AddressFunction = (machine: Machine, args: readonly TemplateValue[]) => TemplateValue
 
-/** Calls a template function. @throws TemplateProblem if it is unknown or its arguments are invalid */
+/** Calls a template function. @throws TemplateProblem if the function is unknown or its arguments are invalid */
 export function callFunction(name: string, machine: Machine, args: readonly TemplateValue[]): TemplateValue {
   const called = Object.hasOwn(FUNCTIONS, name) ? FUNCTIONS[name] : undefined
   if (!called) {

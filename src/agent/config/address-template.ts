@@ -133,7 +133,10 @@ class TemplateReader {
   }
 }
 
-/** Parses a quoted string as JSON. Go supports more escapes, but patterns do not need them. */
+/**
+ * Parses a quoted string as JSON. Go supports more escape sequences than JSON, but the patterns in address templates do
+ * not need the additional ones.
+ */
 function unquoted(text: string): string {
   try {
     return String(JSON.parse(text))

@@ -49,8 +49,9 @@ export function resolveAddress(
 }
 
 /**
- * Chooses the advertise address of a server bound to a wildcard address, as Consul does. For `0.0.0.0`, it is the first
- * private IPv4 address. For `::`, it is the first public IPv6 address, or else a private one. The fallback is loopback.
+ * Chooses the advertise address of a server bound to a wildcard address, as Consul does. For `0.0.0.0`, chooses the
+ * first private IPv4 address. For `::`, chooses the first public IPv6 address, or else a private IPv6 address. The
+ * fallback is loopback.
  */
 export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
   const reachable = machine.addresses().filter(({ internal, address }) => !internal && !isLinkLocal(address))
@@ -66,7 +67,7 @@ function within(...networks: readonly string[]): (address: string) => boolean {
 }
 
 const isLinkLocal = within('169.254.0.0/16', 'fe80::/10')
-/** RFC 1918 and RFC 6598. */
+/** Whether an address is in a private IPv4 range of RFC 1918 or RFC 6598. */
 const isPrivate = within('10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10')
 
 /** Whether two listen addresses overlap: they are equal, or one is the wildcard address. Unix sockets have no port. */

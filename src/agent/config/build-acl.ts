@@ -1,6 +1,6 @@
 /**
- * Builds the ACL configuration from the merged tree. A key in the `acl` section takes precedence over its legacy
- * equivalent.
+ * Builds the ACL configuration from the merged configuration tree. A key in the `acl` section takes precedence over its
+ * legacy equivalent.
  */
 import type { TreeReader } from './read.ts'
 import type { AclConfig } from './runtime.ts'

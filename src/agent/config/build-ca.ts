@@ -1,6 +1,6 @@
 /**
  * Builds the initial mesh CA configuration of a federation from `connect.ca_provider` and `connect.ca_config`. Once the
- * CA exists, use `connect ca set-config` to change it.
+ * CA exists, use `connect ca set-config` to change the CA configuration.
  */
 import { messageOf } from '#base'
 import { checkConfiguration, DEFAULT_CONFIGURATION } from '#ca'
@@ -13,12 +13,14 @@ import type { TreeReader } from './read.ts'
  * part of the CA configuration.
  */
 const isClusterId = (name: string): boolean => /^cluster_?id$/i.test(name)
-/** The cluster ID is the first label of a DNS name in certificates. */
+/**
+ * Valid cluster IDs. The cluster ID must be a DNS label, because it is the first label of a DNS name in certificates.
+ */
 const CLUSTER_ID = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/i
 
 /**
- * Returns `cluster_id` from `connect.ca_config`, which names the trust domain of a new federation. Empty means a random
- * ID.
+ * Returns `cluster_id` from `connect.ca_config`. The cluster ID determines the trust domain of a new federation. If the
+ * result is empty, a random ID is used.
  */
 export function buildClusterId(reader: TreeReader, problems: ConfigProblems): string {
   const [, given = ''] = Object.entries(reader.get('connect.ca_config') ?? {}).find(([name]) => isClusterId(name)) ?? []

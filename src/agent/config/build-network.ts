@@ -1,5 +1,5 @@
 /**
- * Builds the address, port, gossip, DNS and limit settings from the merged tree.
+ * Builds the address, port, gossip, DNS and limit settings from the merged configuration tree.
  */
 import { expandAddresses } from './address-template.ts'
 import { addressesOverlap, defaultAdvertiseAddress, resolveAddress, resolveAddresses } from './addresses.ts'
@@ -33,7 +33,10 @@ const PORT_NAMES: readonly PortName[] = ['http', 'https', 'dns', 'grpc', 'grpcTl
 const GRPC_PORT = 8502
 const GRPC_TLS_PORT = 8503
 
-/** The port numbers, and the optional ports: those that are opened by default but that the server can run without. */
+/**
+ * The port numbers, and the list of optional ports. An optional port is opened by default, but the server can run
+ * without it.
+ */
 export interface PortChoice {
   readonly ports: PortsConfig
   readonly optionalPorts: readonly PortName[]

@@ -35,7 +35,10 @@ export function buildStore(reader: TreeReader, datacenter: string, dev: boolean)
   return engine === 'etcd' ? member : { kind: 'sqlite', chosen, member }
 }
 
-/** A server with join addresses but no `bootstrap_expect` joins an existing cluster and never bootstraps one. */
+/**
+ * Returns the number of servers that bootstrap etcd together. A server with join addresses but no `bootstrap_expect`
+ * only joins an existing cluster, and never bootstraps a cluster.
+ */
 function bootstrapServersOf(reader: TreeReader): number {
   const expect = reader.number('bootstrap_expect', reader.bool('bootstrap') ? 1 : 0)
   const told = ['retry_join', 'start_join'].some((key) => reader.strings(key).length > 0)
@@ -115,7 +118,7 @@ function isEndpoint(text: string): boolean {
 }
 
 /**
- * Removes credentials from an endpoint. Strips everything up to the last @, because a password may contain any
+ * Removes credentials from an etcd endpoint URL. Strips everything up to the last @, because a password may contain any
  * character.
  */
 function withoutSecrets(endpoint: string): string {

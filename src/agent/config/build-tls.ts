@@ -1,6 +1,6 @@
 /**
- * Builds and validates the TLS settings of each interface (HTTPS, gRPC, internal RPC). An interface's own keys take
- * precedence over `tls.defaults`, which in turn takes precedence over the legacy top-level keys.
+ * Builds and validates the TLS settings of each interface (HTTPS, gRPC, internal RPC). The keys in an interface's
+ * section take precedence over `tls.defaults`, which in turn takes precedence over the legacy top-level keys.
  */
 import { CIPHER_SUITES } from '#net'
 import type { TreeReader } from './read.ts'
@@ -87,8 +87,8 @@ export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader
   const served = [
     ['internal_rpc', tls.internalRpc] as const,
     ...(ports.https < 0 ? [] : [['https', tls.https] as const]),
-    // Skip the gRPC TLS port if the user did not configure it. In that case a missing CA is not a configuration error,
-    // and the port simply rejects all clients.
+    // Skip the gRPC TLS port if the user did not configure that port. In that case a missing CA is not a configuration
+    // error, and the port simply rejects all clients.
     ...(ports.grpcTls < 0 || optionalPorts.includes('grpcTls') ? [] : [['grpc', tls.grpc] as const]),
   ]
   // Without a configured CA, Node would trust every public CA.

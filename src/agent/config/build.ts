@@ -35,8 +35,8 @@ export interface BuildInput {
 }
 
 /**
- * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if there are
- * none.
+ * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if `problems`
+ * stays empty.
  */
 export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput): RuntimeConfig {
   const datacenter = reader.text('datacenter').toLowerCase()
@@ -58,7 +58,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     dev,
     store: buildStore(reader, datacenter, dev),
     server: reader.bool('server'),
-    // One expected server is the same as bootstrap mode, as in Consul.
+    // `bootstrap_expect = 1` is equivalent to bootstrap mode, as in Consul.
     bootstrap: reader.bool('bootstrap') || expect === 1,
     bootstrapExpect: expect === 1 ? 0 : expect,
     autopilot: {

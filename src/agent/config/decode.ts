@@ -1,5 +1,6 @@
 /**
- * Decodes a parsed configuration file into a tree with canonical key names and values of the types in the key table.
+ * Decodes a parsed configuration file into a tree. The tree uses canonical key names, and each value has the type that
+ * the key table (keys.ts) declares.
  *
  * This step reports unknown keys and wrong types, and warns about unused keys, each with file and line. Merging and
  * interpretation follow in merge.ts and build.ts.
@@ -66,7 +67,7 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // If a JSON key appears twice, the later section replaces the earlier one. Errors in the replaced section are
+    // If a JSON key appears twice, the later section replaces the earlier section. Errors in the replaced section are
     // therefore only warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
@@ -89,7 +90,8 @@ function decodeKey(
   if (spec.status === 'known' && value !== spec.always?.value) noteUnused(key, place, spec, context)
   const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
   if (decoded !== undefined) return decoded
-  // An unquoted secret that consists only of digits parses as a number. Keep its value out of the message.
+  // An unquoted secret that consists only of digits parses as a number. Do not include that number in the error
+  // message.
   const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : describeType(value)
   context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
   return undefined
@@ -182,8 +184,8 @@ function mapOf(value: TextValue, decode: (item: TextValue) => TreeValue | undefi
 }
 
 /**
- * Decodes a free-form value, omitting `null` members. Returns undefined if it is nested too deeply or has a `__proto__`
- * key.
+ * Decodes a free-form value, omitting `null` members. Returns undefined if the value is nested too deeply or has a
+ * `__proto__` key.
  */
 function plain(value: Exclude<TextValue, null>, depth: number): TreeValue | undefined {
   if (depth > MAX_ANY_DEPTH) return undefined

@@ -32,7 +32,7 @@ export function definitionSourcePosition(definition: ServiceDefinitionBody | Che
   return places.get(definition) ?? 'its default'
 }
 
-/** Key segments with special capitalization. */
+/** Words in configuration keys that have special capitalization in API field names, such as `tls` → `TLS`. */
 const WORDS: Readonly<Record<string, string>> = {
   id: 'ID',
   http: 'HTTP',

@@ -8,7 +8,7 @@ import { entryFromValue, storedEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 
-/** A sanity limit, far above any realistic file. */
+/** Maximum number of bootstrap config entries. This is a sanity limit, far above any realistic configuration. */
 export const MAX_BOOTSTRAP_ENTRIES = 1000
 
 /** Returns the bootstrap config entries. Errors are added to `problems`. */

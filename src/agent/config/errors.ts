@@ -66,8 +66,8 @@ export class ConfigProblems {
   }
 
   /**
-   * Throws the collected errors, if there are any. @throws HanseError the error itself if there is one; CONFIG_SEVERAL
-   * if there are several
+   * Throws the collected errors, if there are any. @throws HanseError: a single error is thrown unchanged, and several
+   * errors are thrown as CONFIG_SEVERAL
    */
   throwAny(): void {
     const [first] = this.#problems

@@ -1,6 +1,6 @@
 /**
- * Reads configuration files and directories, and the host's name and addresses. Configuration loading does its I/O
- * here.
+ * Reads configuration files and directories, and the host's name and addresses. All I/O of configuration loading is in
+ * this file.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
@@ -18,7 +18,7 @@ const MAX_DIRECTORY_FILES = 10_000
 export interface Machine {
   hostname(): string
   addresses(): readonly MachineAddress[]
-  /** Returns the interface with the default route, or undefined if it is unknown. */
+  /** Returns the name of the interface that has the default route, or undefined if that interface is unknown. */
   defaultInterface?(): string | undefined
   /** Returns an interface's Linux flags, or undefined if they are unknown. */
   interfaceFlags?(name: string): number | undefined
@@ -44,7 +44,8 @@ export const thisMachine: Machine = {
     ),
   defaultInterface: () => {
     const ipv4 = systemText('/proc/net/route').match(/^(\S+)\t0{8}\t/m)
-    // The last column is the interface name. Default routes on "lo" are only reject routes.
+    // The last column of the IPv6 routing table is the interface name. Skip "lo", whose default routes are only reject
+    // routes.
     const ipv6 = systemText('/proc/net/ipv6_route').match(/^0{32} 00 .* (?!lo$)(\S+)$/m)
     return ipv4?.[1] ?? ipv6?.[1]
   },
@@ -63,7 +64,7 @@ function systemText(path: string): string {
   }
 }
 
-/** A parsed source, with the name used for it in messages. */
+/** A parsed configuration source, with the name that identifies the source in messages. */
 export interface ParsedSource {
   readonly name: string
   readonly value: TextObject

@@ -2,7 +2,7 @@
  * Converts the flags of `hanse agent` to configuration sources, in command-line order.
  *
  * Flags use Go's syntax: `-name value`, `-name=value` or `--name`. A boolean needs no value. Each flag maps to a key in
- * the key table, so the two cannot diverge.
+ * the key table (keys.ts), so flags and configuration keys cannot diverge.
  */
 
 import type { HanseError } from '#base'
@@ -13,7 +13,7 @@ type FlagKind = 'string' | 'bool' | 'int' | 'list' | 'map'
 
 interface FlagSpec {
   readonly kind: FlagKind
-  /** The key that the flag sets, as a path. */
+  /** The path of the configuration key that the flag sets. */
   readonly key: readonly string[]
 }
 
@@ -113,7 +113,9 @@ export interface AgentFlags {
   readonly sources: readonly ConfigSource[]
   /** The -hcl fragments, which are applied after all files. */
   readonly fragments: readonly ConfigSource[]
-  /** The values set by individual flags, each as a single-key object. They are applied last. */
+  /**
+   * The values set by individual flags, each as a single-key object. These values are applied after all other sources.
+   */
   readonly settings: readonly { readonly flag: string; readonly value: TextObject }[]
   /** Settings whose values are read from files, which keeps secrets out of the configuration and the command line. */
   readonly valueFiles: readonly ValueFile[]
@@ -209,8 +211,8 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
 }
 
 /**
- * Builds the error for an unexpected positional argument. If the argument follows a flag, the message omits it: it may
- * be a secret that was meant as the flag's value, as in `-encrypt= KEY`.
+ * Builds the error for an unexpected positional argument. If the argument follows a flag, the message omits the
+ * argument, which may be a secret that was meant as the flag's value, as in `-encrypt= KEY`.
  */
 function strayWordError(word: string, flagBefore: string | undefined): HanseError {
   const problem = 'expected a flag such as -node=name'

@@ -7,13 +7,13 @@ import { bytesToIp, ipToBytes } from '#base'
 
 /** An IP network in numeric form. */
 export interface IpNetwork {
-  /** Address width. */
+  /** Address width in bits: 32 for IPv4, 128 for IPv6. */
   readonly bits: 32 | 128
   readonly first: bigint
   readonly prefixBits: number
 }
 
-/** Parses an IP address into a number and its width. Returns undefined if it is invalid. */
+/** Parses an IP address into a number and its width in bits. Returns undefined if the address is invalid. */
 export function ipNumber(text: string): { readonly bits: 32 | 128; readonly value: bigint } | undefined {
   const bytes = ipToBytes(text)
   if (!bytes) return undefined

@@ -259,7 +259,7 @@ export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
   },
 }
 
-/** All keys. For example, `CONFIG_KEYS.ports.keys.http` is one row. */
+/** The table of all configuration keys. For example, `CONFIG_KEYS.ports.keys.http` describes the key `ports.http`. */
 export const CONFIG_KEYS: KeyTable = {
   ...Object.assign({}, ...Object.values(CONFIG_KEYS_BY_TOPIC)),
   service: section('A service', SERVICE_KEYS, 'objects', { reload: true }),

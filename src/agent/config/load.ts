@@ -38,8 +38,8 @@ export interface LoadedConfig {
   /** Warnings to print at startup, in order. */
   readonly warnings: readonly string[]
   /**
-   * The configuration files and directories, plus the files that they refer to and that a reload reads again, such as
-   * certificates.
+   * The configuration files and directories, plus any files that the configuration refers to and that are read again on
+   * reload, such as certificates.
    */
   readonly files: readonly string[]
 }

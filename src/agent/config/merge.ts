@@ -12,7 +12,7 @@ export function mergeInto(into: Tree, from: Tree): void {
   }
 }
 
-/** Returns the merged value of a key that is set again. */
+/** Merges a key's value from a later configuration source into the key's earlier value, and returns the result. */
 export function mergeValue(before: TreeValue | undefined, value: TreeValue): TreeValue {
   if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value

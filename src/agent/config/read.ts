@@ -43,25 +43,31 @@ export class TreeReader {
     return typeof value === 'string' ? value : undefined
   }
 
-  /** Returns the string, falling back to the default and then to ''. A whitespace-only value counts as unset. */
+  /**
+   * Returns the string at `path`. If the key is unset, returns the key's default, or '' if there is no default. A
+   * whitespace-only value counts as unset.
+   */
   text(path: string): string {
     const given = this.string(path) ?? ''
     return given.trim() === '' ? String(this.#default(path) ?? '') : given
   }
 
-  /** @param otherwise - fallback that replaces the table's default */
+  /** @param otherwise - the value to return if the key is unset, instead of the key table's default */
   bool(path: string, otherwise = this.#default(path) === true): boolean {
     const value = this.get(path)
     return typeof value === 'boolean' ? value : otherwise
   }
 
-  /** @param otherwise - fallback that replaces the table's default */
+  /** @param otherwise - the value to return if the key is unset, instead of the key table's default */
   number(path: string, otherwise = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'number' ? value : otherwise
   }
 
-  /** Returns a duration in milliseconds. @param otherwiseMs - fallback that replaces the table's default */
+  /**
+   * Returns a duration in milliseconds. @param otherwiseMs - the value to return if the key is unset, instead of the
+   * key table's default
+   */
   durationMs(path: string, otherwiseMs = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'string' ? durationMs(value) : otherwiseMs

@@ -51,7 +51,10 @@ export interface GossipConfig {
 
 /** The TLS settings of one interface. */
 export interface TlsInterfaceConfig {
-  /** File paths are '' if unset. The listener or dialer reads the files. */
+  /**
+   * Path of the CA file. This and the other file paths are '' if unset. The files are read later, by the listener or
+   * dialer that uses them.
+   */
   readonly caFile: string
   readonly caPath: string
   readonly certFile: string
@@ -70,9 +73,9 @@ export interface TlsConfig {
 }
 
 export interface TelemetryConfig {
-  /** 0 disables the Prometheus format. */
+  /** How long Prometheus metrics are retained. 0 disables metrics in the Prometheus format. */
   readonly prometheusRetentionMs: number
-  /** "host:port", or '' to disable. */
+  /** The statsd server as "host:port", or '' to disable statsd. */
   readonly statsdAddress: string
   readonly dogstatsdAddress: string
   readonly dogstatsdTags: readonly string[]
@@ -112,9 +115,9 @@ export interface LimitsConfig {
 export interface HttpConfig {
   readonly blockEndpoints: readonly string[]
   readonly responseHeaders: Readonly<Record<string, string>>
-  /** CIDRs. Empty allows writes from any address. */
+  /** CIDRs from which HTTP writes are allowed. An empty list allows writes from any address. */
   readonly allowWriteHttpFrom: readonly string[]
-  /** 0 selects the HTTP server's default. */
+  /** Maximum size of an HTTP request's headers. 0 selects the HTTP server's default. */
   readonly maxHeaderBytes: number
 }
 
@@ -136,7 +139,10 @@ export interface AclConfig {
 export type StoreConfig =
   | {
       readonly kind: 'sqlite'
-      /** Whether `store.engine` was set explicitly. If not, a server with existing etcd data stays on etcd. */
+      /**
+       * Whether `store.engine` was set explicitly. If it was not, a server that already has etcd data continues to use
+       * etcd.
+       */
       readonly chosen: boolean
       /** Managed etcd settings, used if the data directory already contains an etcd member. */
       readonly member: ManagedEtcdConfig
@@ -160,7 +166,10 @@ export interface ManagedEtcdConfig {
   readonly chosen: boolean
   readonly prefix: string
   readonly binary: string
-  /** Number of servers that bootstrap the cluster together. 0 means that this server only joins. */
+  /**
+   * Number of servers that bootstrap the etcd cluster together. 0 means that this server only joins an existing
+   * cluster.
+   */
   readonly bootstrapServers: number
   readonly advertiseHost: string
   readonly clientPort: number
@@ -168,7 +177,8 @@ export interface ManagedEtcdConfig {
 }
 
 /**
- * Which script checks are allowed: none, those in configuration files, or also those registered through the HTTP API.
+ * Which script checks are allowed: none, only checks in configuration files, or all, including checks registered
+ * through the HTTP API.
  */
 export type ScriptChecks = 'none' | 'configuration' | 'all'
 
@@ -183,11 +193,11 @@ export interface AutopilotSettings {
 
 /** Log rotation thresholds and retention. */
 export interface LogRotation {
-  /** 0 means no size limit. */
+  /** The file size at which the log is rotated. 0 means no size limit. */
   readonly bytes: number
-  /** 0 means no age limit. */
+  /** The file age at which the log is rotated. 0 means no age limit. */
   readonly afterMs: number
-  /** 0 retains all rotated files, and -1 retains none. */
+  /** Number of rotated files to retain. 0 retains all rotated files, and -1 retains none. */
   readonly maxFiles: number
 }
 
@@ -198,10 +208,10 @@ export interface RuntimeConfig {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly nodeName: string
-  /** If undefined, the agent generates an ID once and stores it in the data directory. */
+  /** The configured node ID. If undefined, the agent generates an ID once and stores it in the data directory. */
   readonly nodeId: string | undefined
   readonly nodeMeta: Readonly<Record<string, string>>
-  /** May be empty with -dev, in which case the agent uses a temporary directory. */
+  /** The data directory. May be empty with -dev, in which case the agent uses a temporary directory. */
   readonly dataDir: string
   readonly dev: boolean
   readonly store: StoreConfig
@@ -218,8 +228,8 @@ export interface RuntimeConfig {
   readonly unixSockets: UnixSocketsConfig
   readonly ports: PortsConfig
   /**
-   * Ports that are open by default, without having been configured. The server runs without them if they cannot be
-   * bound.
+   * Ports that are opened by default, without having been configured. If such a port cannot be bound, the server runs
+   * without it.
    */
   readonly optionalPorts: readonly PortName[]
 
@@ -234,7 +244,7 @@ export interface RuntimeConfig {
   /** The gossip encryption key (secret): 16, 24 or 32 bytes in base64. If undefined, gossip is not encrypted. */
   readonly encrypt: string | undefined
   readonly disableKeyringFile: boolean
-  /** CIDRs that LAN members must be in. Empty allows all. */
+  /** CIDRs that the addresses of LAN members must be in. An empty list allows all addresses. */
   readonly serfLanAllowedCidrs: readonly string[]
   readonly serfWanAllowedCidrs: readonly string[]
   readonly gossipLan: GossipConfig
@@ -246,7 +256,7 @@ export interface RuntimeConfig {
   readonly startJoin: readonly string[]
   readonly retryJoin: readonly string[]
   readonly retryJoinIntervalMs: number
-  /** 0 retries forever. */
+  /** Maximum number of `retry_join` attempts. 0 retries forever. */
   readonly retryJoinMaxAttempts: number
   readonly primaryGateways: readonly string[]
   /** Whether this server issues TLS certificates to client agents. */
@@ -256,7 +266,7 @@ export interface RuntimeConfig {
     readonly enableMeshGatewayWanFederation: boolean
     /** The validated initial configuration of the primary datacenter's CA. It may contain secrets. */
     readonly authority: CAConfiguration
-    /** Names the trust domain of a new federation. Empty means a random ID. */
+    /** The cluster ID, which determines the trust domain of a new federation. If empty, a random ID is used. */
     readonly clusterId: string
   }
 
@@ -264,7 +274,7 @@ export interface RuntimeConfig {
   readonly leaveOnTerminate: boolean
   readonly performance: {
     readonly leaveDrainTimeMs: number
-    /** Number of worker threads. If undefined, it is scaled automatically with the load. */
+    /** Number of worker threads. If undefined, the number is scaled automatically with the load. */
     readonly readerThreads: number | undefined
     readonly httpFastPath: boolean
   }
@@ -276,7 +286,7 @@ export interface RuntimeConfig {
   readonly logFile: string
   readonly logRotation: LogRotation
   readonly pidFile: string
-  /** Whether a file change triggers a reload. */
+  /** Whether a change to a configuration file triggers a reload. */
   readonly autoReload: boolean
   readonly telemetry: TelemetryConfig
 

@@ -11,8 +11,8 @@ import type { KeyTable } from './spec.ts'
 import { sourceOfKey, type Tree } from './tree.ts'
 
 /**
- * The key table for these files. Only `service` and `services` are validated, so that a client agent's configuration
- * file can be used unchanged.
+ * The key table for service definition files. Only `service` and `services` are validated, so that a client agent's
+ * configuration file can be used unchanged.
  */
 const FILE_KEYS: KeyTable = Object.fromEntries(
   Object.entries(CONFIG_KEYS).map(([key, spec]) => [

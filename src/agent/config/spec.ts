@@ -32,11 +32,11 @@ export interface KeySpec {
   /** Description of the default for the documentation, used if the default is not a fixed value. */
   readonly unset?: string
   readonly about?: string
-  /** Applied by a reload, without a restart. */
+  /** Set if a reload applies changes to this key, without a restart. */
   readonly reload?: true
   /** The nested keys of an object, of each object in a list, or of each named object. */
   readonly keys?: KeyTable
-  /** Redacted wherever values are printed. */
+  /** Set if the key's value is a secret, which is redacted wherever values are printed. */
   readonly secret?: true
   /** For an ignored (`known`) key: the value that Hanse always uses. */
   readonly always?: FixedSetting
@@ -46,8 +46,8 @@ export interface KeySpec {
 export interface FixedSetting {
   readonly value: string | number | boolean
   /**
-   * The error message for configuring any other value. It is set if another value would request a restriction that
-   * Hanse does not implement.
+   * The error message for configuring any value other than the fixed value. Set only if another value would request a
+   * restriction that Hanse does not implement.
    */
   readonly refused?: string
 }
@@ -101,7 +101,7 @@ export function known(pairs: string): Record<string, KeySpec> {
 
 /**
  * Declares a Consul key that has a fixed value in Hanse. Configuring another value causes a warning. If `refused` is
- * given, it causes a startup error instead, so that no one relies on a restriction that is not enforced.
+ * given, another value causes a startup error instead, so that no one relies on a restriction that is not enforced.
  */
 export function always(value: FixedSetting['value'], refused?: string): KeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'

@@ -2,16 +2,24 @@
  * The tree of decoded settings. The file or flag that set each key is stored separately from the tree.
  */
 
-/** A decoded value. Its type matches the key table, and `null` has been removed. */
+/**
+ * A decoded configuration value. Its type is the type that the key table declares, and `null` values have been removed.
+ */
 export type TreeValue = string | number | boolean | TreeValue[] | Tree
-/** Settings by key name, as written. They are interpreted when the runtime configuration is built. */
+/**
+ * Settings by key name, with their values as the user wrote them. The values are interpreted when the runtime
+ * configuration is built.
+ */
 export interface Tree {
   [key: string]: TreeValue
 }
 
 const places = new WeakMap<object, Map<string, string>>()
 
-/** Returns the source of a key, such as `server.hcl:3` or `flag -bind`, or `its default` if it is unset. */
+/**
+ * Returns where a key was set, such as `server.hcl:3` or `flag -bind`. Returns the text `its default` if the key is
+ * unset.
+ */
 export function sourceOfKey(tree: Tree, key: string): string {
   return places.get(tree)?.get(key) ?? 'its default'
 }

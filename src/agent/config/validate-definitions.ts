@@ -1,6 +1,6 @@
 /**
- * Validates the service and check definitions in a configuration, using the code that prepares their registration at
- * agent startup and reload.
+ * Validates the service and check definitions in a configuration. Validation uses the same code that prepares their
+ * registration at agent startup and reload.
  */
 import { apiError } from '#api'
 import { messageOf } from '#base'

@@ -133,7 +133,7 @@ function validateBootstrap(rules: ValidationContext): void {
 function validateGossip(rules: ValidationContext): void {
   const { config } = rules
   if (config.encrypt !== undefined) {
-    // The key is a secret and must not appear in any message.
+    // The gossip encryption key is a secret and must not appear in any message.
     const isBase64 = /^[A-Za-z0-9+/]+={0,2}$/.test(config.encrypt) && config.encrypt.length % 4 === 0
     const length = Buffer.from(config.encrypt, 'base64').length
     if (!isBase64) invalid(rules, 'encrypt', 'the gossip key is not valid base64; generate one with `hanse keygen`')
@@ -247,7 +247,7 @@ function validateAddressLists(rules: ValidationContext): void {
   const { config, reader, warnings } = rules
   const joins = { start_join: config.startJoin, retry_join: config.retryJoin }
   for (const [key, list] of Object.entries({ ...joins, primary_gateways: config.primaryGateways })) {
-    // Do not print the entry, which may contain cloud credentials.
+    // Do not print the cloud auto-join entry, which may contain credentials.
     for (const provider of reader.strings(key).flatMap((entry) => cloudProviderOf(entry) ?? [])) {
       warnings.push(
         `"${key}" at ${reader.place(key)}: cloud auto-join with provider "${provider}" is not supported and is ignored; use IP addresses or DNS names`,
@@ -330,7 +330,10 @@ const MINIMUMS: Readonly<Record<string, number>> = {
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
-/** Timeouts for which zero selects the default, as users expect, instead of expiring immediately. */
+/**
+ * Timeout settings for which zero selects the default value, as users expect. Otherwise a zero timeout would expire
+ * immediately.
+ */
 const TIMEOUTS = [
   'limits.https_handshake_timeout',
   'limits.rpc_handshake_timeout',
@@ -338,9 +341,7 @@ const TIMEOUTS = [
   'reconnect_timeout_wan',
 ] as const
 
-/**
- * Upper limit of `performance.reader_threads`. The main thread cannot supply more worker threads than this with data.
- */
+/** Upper limit of `performance.reader_threads`. The main thread cannot supply data to more worker threads than this. */
 const MAX_WORKER_THREADS = 64
 
 function validateValues(rules: ValidationContext): void {

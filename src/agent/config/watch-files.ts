@@ -11,18 +11,21 @@ import { type Clock, codeOf, type Timer } from '#base'
 import { configError } from './errors.ts'
 
 const POLL_INTERVAL_MS = 2_000
-/** After a change, the delay until the second poll, which must find the same state. */
+/**
+ * Delay between the poll that detects a change and a second poll. The change is reported only if both polls find the
+ * same file states.
+ */
 const DEBOUNCE_MS = 500
 
 /**
- * Matches the files in a directory that are watched for content changes. Other files are tracked only by name, because
- * a log file would otherwise prevent the directory from ever being stable.
+ * Matches the files in a directory that are watched for content changes. For other files, only the name is tracked.
+ * Otherwise a growing log file would prevent the directory from ever being stable.
  */
 const WATCHED_FILE_PATTERN = /\.(json|hcl|pem|crt)$/
 
 /** Receives file change notifications. */
 export interface FileListener {
-  /** Files have changed, and two consecutive polls found the same state. */
+  /** Called when files have changed and two consecutive polls have found the same file states. */
   changed(): void
   /**
    * Called when files that had content have become empty. `changed()` is then suspended until those files are refilled,
@@ -34,7 +37,7 @@ export interface FileListener {
 /** A set of files that is watched until `cancel()`. */
 export interface WatchedFiles extends Timer {
   /**
-   * Calls `load` to read the files, records their state as the new baseline, and from then on watches the files that
+   * Calls `load` to read the files and records their states as the new baseline. From then on, watches the files that
    * `load` returns.
    *
    * @throws HanseError CONFIG_FILE_UNREADABLE if the read was triggered by `changed()` and a file has changed again
@@ -43,12 +46,12 @@ export interface WatchedFiles extends Timer {
   read<T extends { readonly files: readonly string[] }>(load: () => T): T
 }
 
-/** The result of one poll, by path. */
+/** The state of each file at one poll, by path. */
 type FileStates = ReadonlyMap<string, FileState>
 
 interface FileState {
   readonly fingerprint: string
-  /** Undefined for a directory, or if stat failed. */
+  /** The file size. Undefined for a directory, or if stat failed. */
   readonly size?: number
 }
 
@@ -68,10 +71,10 @@ class FilePoller implements WatchedFiles {
   #timer: Timer
   /** The file states at the last `read()`. The sizes show which files had content at that time. */
   #read: FileStates
-  /** The last state that was reported or read, so that each change is reported once. */
+  /** The file states that were last reported or read. They are retained so that each change is reported only once. */
   #known: FileStates
   #previous: FileStates
-  /** The state for which `changed()` was last called. The next `read()` clears it. */
+  /** The file states for which `changed()` was last called. The next `read()` clears this field. */
   #due: FileStates | undefined
 
   constructor(paths: readonly string[], clock: Clock, listener: FileListener) {
@@ -101,7 +104,7 @@ class FilePoller implements WatchedFiles {
       })
     }
     this.#paths = loaded.files
-    // Prefer the state from before the read, so that a change during the read is still reported.
+    // Use each file's state from before the read where available, so that a change during the read is still reported.
     this.#read = new Map([...statFiles(loaded.files)].map(([path, state]) => [path, before.get(path) ?? state]))
     this.#known = this.#read
     return loaded
@@ -139,7 +142,7 @@ function statesOf(path: string, enter: boolean): [string, FileState][] {
     const stat = statSync(path)
     if (!stat.isDirectory())
       return [[path, { fingerprint: `${stat.ino} ${stat.size} ${stat.mtimeMs}`, size: stat.size }]]
-    // Skip subdirectories: their mtime changes whenever Kubernetes replaces their contents.
+    // Skip subdirectories, because a subdirectory's mtime changes whenever Kubernetes replaces its contents.
     if (!enter) return []
     const names = readdirSync(path).sort()
     const read = names.filter((name) => WATCHED_FILE_PATTERN.test(name))

@@ -8,15 +8,15 @@ import { WATCH_KEYS } from './keys-watches.ts'
 import { TreeReader } from './read.ts'
 import { sourceOfKey, type Tree } from './tree.ts'
 
-/** Maximum number of configured watches. Each one holds a connection to this agent. */
+/** Maximum number of configured watches. Each watch holds a connection to this agent. */
 export const MAX_WATCHES = 64
 
 /** A configured watch: its query, and the handler to invoke after each change. */
 export interface WatchConfig {
   readonly parameters: WatchParameters
-  /** Empty means the agent's datacenter. */
+  /** The datacenter to query. Empty means the agent's datacenter. */
   readonly datacenter: string
-  /** Secret. Empty means the agent's default token. */
+  /** The ACL token for the watch's query (a secret). Empty means the agent's default token. */
   readonly token: string
   readonly script?: ScriptHandler
   readonly http?: HttpHandler

@@ -58,7 +58,8 @@ export async function startAcls(
   const log = logSink.logger('agent.acl')
   const seed = () => seedAcls(state, dependencies, { primary, initialManagement })
   await seed()
-  // Seed again after a restore: the snapshot may have been taken before ACLs were enabled in this datacenter.
+  // Write the built-in policies and tokens again after a snapshot restore, because the snapshot may have been taken
+  // before ACLs were enabled in this datacenter.
   const forget = state.onRestored(() => {
     seed().catch((error: unknown) => log.error('failed to initialize ACLs', { error: messageOf(error) }))
   })

@@ -1,9 +1,9 @@
 /**
- * Server support for client agents that use auto-encrypt (`auto_encrypt.allow_tls`): which certificates the RPC port
- * accepts from them, and the TLS settings returned to them.
+ * Server support for client agents that use auto-encrypt (`auto_encrypt.allow_tls`): which client agent certificates
+ * the RPC port accepts, and the TLS settings returned to client agents.
  *
- * The mesh CA also signs service certificates, in every datacenter. Only the SPIFFE ID identifies a certificate as
- * belonging to a client agent of this datacenter.
+ * The mesh CA also signs service certificates, in every datacenter, so a valid signature is not enough. Only the SPIFFE
+ * ID identifies a certificate as belonging to a client agent of this datacenter.
  */
 import { caError, parseSpiffeId, trustDomainOf } from '#ca'
 import { certificatesFromPem } from '#codec'

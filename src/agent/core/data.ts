@@ -19,10 +19,11 @@ import type { OpenStore } from '../store/options.ts'
 import type { CoreNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** How long startup waits for the first attempt at every join address. */
+/** How long startup waits for every join address to have been tried once. */
 const FIRST_JOIN_TIMEOUT_MS = 5_000
 /**
- * While this server waits for the other servers, how often it checks whether one of them already uses a separate store.
+ * Interval at which a server that is waiting for the other servers checks whether any of them already uses a separate
+ * store.
  */
 const CONFLICT_POLL_MS = 3_000
 
@@ -38,8 +39,8 @@ export interface CoreData {
 }
 
 /**
- * Opens a store that does not depend on other servers. This runs first, because the store also locks the data directory
- * against a second server.
+ * Opens a store that does not depend on other servers. This is the first step of startup, because opening the store
+ * also locks the data directory against a second server.
  *
  * @returns undefined if the datacenter's servers run a managed etcd together
  * @throws DATA_OF_CONSUL, STORE_ codes
@@ -55,8 +56,8 @@ export async function openStandaloneStore(
   }
   if (usesManagedEtcd(options.config)) return undefined
   const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
-  // Check for a Consul server's data before gossip starts. Gossip would join with that server's identity and
-  // overwrite its files.
+  // Check whether the data directory belongs to a Consul server before gossip starts. Gossip would otherwise join with
+  // the Consul server's identity and overwrite that server's files.
   if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
   return store
 }
@@ -99,8 +100,8 @@ async function openSharedStore(
   oneDataSet: DataSetGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
-  // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if that
-  // data is already in etcd.
+  // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if the
+  // other server's data is already in etcd.
   const joins = options.moveFrom === undefined
   const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
   if (conflict) throw conflict
@@ -121,8 +122,8 @@ async function openSharedStore(
 }
 
 /**
- * Returns the record that identifies the store. If there is none, creates it, unless another server of the datacenter
- * already has data. @throws OTHER_DATA
+ * Returns the `DataSet` record that identifies the store. Creates the record if it is missing, unless another server of
+ * the datacenter already has data. @throws OTHER_DATA
  */
 async function dataSetOf(
   state: State,
@@ -138,15 +139,15 @@ async function dataSetOf(
     const kept = dataLeftBehind(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
     const conflict = await oneDataSet.findConflict({ joins: false })
-    // Another server sharing the store may have just created the record.
+    // Another server that shares the store may have just created the `DataSet` record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value
     if (shared) return shared
     if (conflict) throw conflict
   }
-  // Give an empty store the current time as its creation time, however old its data directory is. When two stores
-  // conflict, the older store wins. An empty store with an old date would therefore shut down the servers that have the
-  // datacenter's real data.
+  // Give an empty store the current time as its creation time, even if the data directory is older. When two stores
+  // conflict, the older store wins. An empty store with an old creation time would therefore shut down the servers that
+  // have the datacenter's real data.
   const SinceMs = (isEmpty ? undefined : dataDirCreatedMs(dataDir)) ?? clock.wallMs()
   const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {

@@ -1,11 +1,11 @@
 /**
  * Leader election among a datacenter's servers, and the lifecycle of leader tasks.
  *
- * Leadership is a lease in the store, held until its signal is aborted. Every server handles every request. Only
- * background work is reserved for the leader: replication, reaping and renewal. A leader task is a start function that
- * returns a stop function. Tasks start in registration order when the lease is acquired, and stop in reverse order when
- * it is lost or released. It is safe for two servers to briefly both act as leader (after a process pause), because
- * every write by a leader task is a compare-and-set.
+ * Leadership is a lease in the store. A server holds the lease until the lease's abort signal fires. Every server
+ * handles every request. Only background work is reserved for the leader: replication, reaping and renewal. A leader
+ * task is a start function that returns a stop function. Tasks start in registration order when the lease is acquired,
+ * and stop in reverse order when the lease is lost or released. It is safe for two servers to briefly both act as
+ * leader (after a process pause), because every write by a leader task is a compare-and-set.
  *
  * The lease's holder string identifies the leader, so that any server can report the leader's name and address.
  */
@@ -13,7 +13,10 @@ import { aborted, type Clock, type Logger, type Metrics, messageOf, sleep } from
 import type { Engine, Lease } from '#store'
 
 const LEASE = 'leader'
-/** A dead leader is replaced after this time, plus the time that the store needs to detect the expiry. */
+/**
+ * TTL of the leader lease. A dead leader is replaced after this time, plus the time that the store needs to detect the
+ * expiry.
+ */
 export const LEASE_TTL_MS = 2_000
 /** How often a follower polls for the current leader. */
 const LEADER_POLL_MS = 500
@@ -49,7 +52,7 @@ export function holderText({ address, nodeId, name }: LeaderServer): string {
   return `${address} ${nodeId} ${name}`
 }
 
-/** Parses the lease's holder string. @returns undefined if it does not identify a server */
+/** Parses the lease's holder string. @returns undefined if the string does not identify a server */
 export function parseHolder(text: string): LeaderServer | undefined {
   const match = /^(\S+:\d+) (\S+) (.+)$/.exec(text)
   const [, address, nodeId, name] = match ?? []
@@ -86,7 +89,7 @@ export class Leadership {
   readonly #listeners = new Set<() => void>()
   readonly #stop = new AbortController()
   readonly #settled = Promise.withResolvers<void>()
-  /** Cancels the current term, or the wait for the next one. */
+  /** Cancels this server's current leadership term, or its wait to acquire the lease. */
   #term = new AbortController()
   /** Set while this server is the leader. */
   #leaderSignal: AbortSignal | undefined
@@ -119,7 +122,10 @@ export class Leadership {
     return () => void this.#listeners.delete(listener)
   }
 
-  /** Registers a leader task. If this server is already the leader, starts it and resolves after the first attempt. */
+  /**
+   * Registers a leader task. If this server is already the leader, starts the task and resolves after the first start
+   * attempt.
+   */
   async addTask(name: string, start: StartLeaderTask): Promise<void> {
     const task = { name, start }
     this.#tasks.push(task)
@@ -152,7 +158,8 @@ export class Leadership {
     try {
       const leader = parseHolder((await this.#lease.holder()) ?? '')
       if (this.leading) return this.#self
-      // A lease in this server's own name is left over from an earlier term, so no leader tasks are running.
+      // If the lease names this server itself, the lease is left over from an earlier term and no leader tasks are
+      // running.
       const other = leader && holderText(leader) !== holderText(this.#self) ? leader : undefined
       const before = this.#seen?.leader.name
       this.#seen = other && { leader: other, atMs: clock.nowMs() }
@@ -186,7 +193,7 @@ export class Leadership {
     return this.#stopping
   }
 
-  /** Election loop: acquires the lease, leads until it is lost, and repeats. */
+  /** Election loop: acquires the lease, acts as leader until the lease is lost, and repeats. */
   async #run(): Promise<void> {
     const { clock, log } = this.#dependencies
     const { signal: stop } = this.#stop

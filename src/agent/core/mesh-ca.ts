@@ -8,7 +8,7 @@ import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** Dependencies of the CA. In a secondary, it calls the primary through `federation`. */
+/** Dependencies of the CA. A secondary datacenter's CA calls the primary through `federation`. */
 export interface MeshCaDependencies {
   readonly state: State
   readonly tokens: AgentTokens

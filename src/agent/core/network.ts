@@ -1,7 +1,7 @@
 /**
  * A server's networking: the RPC port, gossip, and connections to the datacenter's other servers.
  *
- * The RPC and gRPC ports are bound before gossip starts, because gossip advertises their numbers.
+ * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
 import { formatHostPort } from '#base'
 import type { Endpoints } from '#endpoints'
@@ -31,7 +31,7 @@ export interface CoreNetwork {
   readonly calls: LocalServers
   /** Resolves when every LAN join address has been tried once. */
   readonly joined: Promise<void>
-  /** Starts serving RPCs. Until then, they are rejected without being processed, and clients retry. */
+  /** Starts serving RPCs. Until this is called, RPCs are rejected without being processed, and clients retry. */
   open(parts: { readonly endpoints: Endpoints; readonly state: State }): void
   /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>

@@ -18,7 +18,7 @@ export interface CoreOptions {
   readonly https: () => TlsIdentity | undefined
   /** Returns the currently configured gRPC identity. */
   readonly grpc: () => TlsIdentity | undefined
-  /** Returns the current TLS settings other than the identities above. */
+  /** Returns the current TLS settings, other than the TLS identities (`identity`, `https` and `grpc`). */
   readonly tls: () => TlsConfig
 }
 
@@ -27,7 +27,9 @@ export interface CoreDependencies {
   readonly metrics: Metrics
   readonly clock: Clock
   readonly random: Random
-  /** Replaces the configured store, for servers that run in one process and share a store. */
+  /**
+   * Opens a store to use instead of the configured store. Used by servers that run in one process and share a store.
+   */
   readonly openStore?: (() => Promise<Engine>) | undefined
   /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal

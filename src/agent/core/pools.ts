@@ -1,5 +1,5 @@
 /**
- * Starts a server's gossip pools, with the tags that identify it as a server.
+ * Starts a server's gossip pools, with the member tags that identify the node as a server.
  */
 import { serverTags, type WanLink } from '#federation'
 import { type Gossip, startGossip } from '#gossip'

@@ -59,8 +59,8 @@ export class ServerPortHandlers {
 }
 
 /**
- * Whether a certificate can prove that a connection comes from a server. That requires TLS, and that servers verify
- * each other's host names.
+ * Whether a certificate can prove that a connection comes from a server. This is the case only if TLS is enabled and
+ * servers verify each other's host names.
  */
 function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): boolean {
   if ((identity()?.caPem ?? '').trim() === '') return false
@@ -112,7 +112,8 @@ export async function listen(
     setting: 'ports.server',
     identity,
     verifyIncoming: () => tls().internalRpc.verifyIncoming,
-    // With WAN federation, only servers connect through mesh gateways, so require a server name in the certificate.
+    // With WAN federation through mesh gateways, only servers connect through the gateways, so the client certificate
+    // must have a server's DNS SAN.
     admits: (names) => !config.connect.enableMeshGatewayWanFederation || isServerCertificate(names, config.domain),
     limits: {
       connectionsPerClient: config.limits.rpcMaxConnsPerClient,

@@ -31,7 +31,7 @@ export class ProxyInventory {
     if (!this.#sources) return []
     const { nodeName, proxyConfigs, envoys } = this.#sources
     const followers = new Map(proxyConfigs.subscribers().map((each) => [keyOf(each), each]))
-    // Each Envoy also appears as a proxy config subscriber. List it only once.
+    // Each Envoy also appears among the proxy config subscribers, so take care to list each Envoy only once.
     const connected = envoys.list().map((envoy) => {
       const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(nackOf) }
       const follower = followers.get(keyOf(proxy))

@@ -1,6 +1,6 @@
 /**
  * A server's core: the components that other servers interact with. agent.ts builds the user-facing layer (HTTP, DNS,
- * local services) on top of it.
+ * local services) on top of the core.
  */
 import { type Logger, messageOf } from '#base'
 import type { Endpoints } from '#endpoints'
@@ -44,7 +44,8 @@ export interface ServerCore {
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
   /**
-   * Starts serving RPCs from other servers. Until then, a failed start can still roll back everything that it created.
+   * Starts serving RPCs from other servers. Until this is called, a failed start can still roll back everything that
+   * startup created.
    */
   open(): void
 }
@@ -77,7 +78,7 @@ export async function startServerCore(
   const { gossip, rpcAddress, calls } = network
   const { store, state, mustStop } = await openData(options, dependencies, { ...network, ownStore }, started)
   // Write the recovery token only after the store is open. A second server on the same data directory fails to open the
-  // store, so it cannot overwrite the first server's token.
+  // store, and so cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
 
@@ -118,8 +119,8 @@ export async function startServerCore(
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
 
-  // Start the components. The RPC drain is registered last, so it runs first at shutdown. Clients then move to other
-  // servers while all components still work.
+  // Start the components. The RPC drain is registered last, so the drain runs first at shutdown. Clients then move to
+  // other servers while all components still work.
   tokens.onSet((kind) => kind === 'replication' && federation.retryReplication())
   started.add(federation, (running) => running.stop()).start()
   if (ca) await started.add(ca, (running) => running.stop()).start()

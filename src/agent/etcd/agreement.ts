@@ -5,9 +5,9 @@ import type { Clock, Logger, Random } from '#base'
 import { type BootstrapDecision, EtcdBootstrap, type InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
 
-/** Maximum time between re-evaluations if the LAN pool reports no change. */
+/** Maximum time between evaluations of the bootstrap decision, if the LAN pool reports no change. */
 const POLL_INTERVAL_MS = 1_000
-/** How often the wait is logged. */
+/** Interval between log messages while this server waits for the other servers. */
 const LOG_INTERVAL_MS = 10_000
 const NONCE_BYTES = 6
 
@@ -22,7 +22,7 @@ export interface AgreementDependencies {
 /**
  * Gossips a digest of the servers that this server sees, until there is an etcd cluster to bootstrap or join.
  *
- * @param expect - number of servers that bootstrap together; 0 means that this server only joins
+ * @param expect - number of servers that bootstrap together; 0 means that this server only joins an existing cluster
  * @throws the signal's reason
  */
 export async function awaitBootstrapDecision(

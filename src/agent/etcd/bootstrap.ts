@@ -27,7 +27,7 @@ import type { EtcdCandidate } from './candidates.ts'
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
 /**
- * Prefix of every nonce. Servers of earlier releases omit it, and their cluster token is only the digest of the
+ * Prefix of every nonce. Servers of earlier releases omit the prefix, and their cluster token is only the digest of the
  * members, without the unique suffix.
  */
 const NONCE_PREFIX = '+'
@@ -42,8 +42,8 @@ export interface InitialMember {
 /** A server's next step: wait, bootstrap etcd with other servers, or join a running cluster. */
 export type BootstrapDecision =
   /**
-   * Gossip this proposal (empty for none) and re-evaluate later. `gone` lists members of an earlier proposal that have
-   * disappeared and may have bootstrapped etcd.
+   * Wait: the caller gossips `proposal` (empty if there is none) and decides again later. `gone` lists the members of
+   * an earlier proposal that have disappeared and may have bootstrapped etcd.
    */
   | { readonly kind: 'wait'; readonly proposal: string; readonly present: number; readonly gone: readonly string[] }
   | { readonly kind: 'bootstrap'; readonly token: string; readonly members: readonly InitialMember[] }
@@ -54,11 +54,11 @@ interface Proposal {
   readonly view: string
   readonly names: ReadonlySet<string>
   readonly members: readonly InitialMember[]
-  /** The prefix of the proposal's cluster token. */
+  /** The digest of the proposal's member list, which is the prefix of the etcd cluster token. */
   readonly digest: string
 }
 
-/** Decides from the servers' gossip tags which of them bootstrap etcd. */
+/** Uses the servers' gossip tags to decide which servers bootstrap etcd. */
 export class EtcdBootstrap {
   readonly #self: InitialMember
   readonly #expect: number
@@ -68,7 +68,8 @@ export class EtcdBootstrap {
   #nonce = ''
 
   /**
-   * @param expect - number of servers that bootstrap etcd together; 0 means that this server only joins
+   * @param expect - number of servers that bootstrap etcd together; 0 means that this server only joins an existing
+   *   cluster
    * @param newNonce - must return a unique value each time
    */
   constructor(self: InitialMember, expect: number, newNonce: () => string) {
@@ -77,7 +78,10 @@ export class EtcdBootstrap {
     this.#newNonce = newNonce
   }
 
-  /** The nonce of this server, as of the last decision. */
+  /**
+   * This server's current nonce. `decide()` generates a new nonce whenever this server's view of the other servers has
+   * changed.
+   */
   get nonce(): string {
     return this.#nonce
   }
@@ -138,7 +142,10 @@ export class EtcdBootstrap {
     return this.#isIn(adopted.members) ? { kind: 'bootstrap', token, members: adopted.members } : undefined
   }
 
-  /** Returns the missing members of an earlier proposal, if they are a majority of its members. */
+  /**
+   * Returns the members of an earlier proposal that have disappeared, but only if they make up a majority of that
+   * proposal's members.
+   */
   #gone(names: ReadonlySet<string>): readonly string[] {
     for (const { members } of this.#proposals) {
       const gone = members.map(({ name }) => name).filter((name) => !names.has(name))

@@ -7,31 +7,31 @@ import type { Member } from '#gossip'
 /** Name of the LAN gossip tag. */
 export const ETCD_TAG = 'etcd'
 
-/** Servers with an older schema version run releases that do not reconcile etcd membership. */
+/** Servers that advertise a schema version below this one run a Hanse release that cannot reconcile etcd membership. */
 const MIN_RECONCILER_SCHEMA = 2
 
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const
 /** The startup phase of a server's etcd member. */
 export type EtcdPhase = (typeof PHASES)[number]
 
-/** Servers that advertise a lower schema version run a Hanse version that cannot reconcile etcd membership. */
+/** A server that advertises an etcd phase in the LAN pool, with the fields of its etcd gossip tag. */
 export interface EtcdCandidate {
   readonly name: string
   readonly phase: EtcdPhase
   readonly clientUrl: string
   readonly peerUrl: string
-  /** A random value that changes whenever the set of servers that this server sees changes. */
+  /** A random value that changes whenever the candidate sees a different set of servers. */
   readonly nonce: string
   /**
-   * While waiting: a digest of the servers that this server proposes to bootstrap with. While bootstrapping: etcd's
-   * initial cluster token. Otherwise empty.
+   * In the waiting phase, a digest of the servers that the candidate proposes to bootstrap with. In the bootstrapping
+   * phase, etcd's initial cluster token. Otherwise empty.
    */
   readonly proposal: string
 }
 
 /**
- * Encodes the etcd gossip tag. The encoding is compact, because all of a node's tags must fit in 512 bytes. The peer
- * URL is reduced to its port, since it has the same host as the client URL.
+ * Encodes the etcd gossip tag. The encoding is compact, because all of a node's tags must fit in 512 bytes. Only the
+ * port of the peer URL is encoded, since the peer URL has the same host as the client URL.
  */
 export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')

@@ -14,7 +14,7 @@ import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { readTlsFile } from '../tls-files.ts'
 
 /**
- * Returns `server.<datacenter>.<domain>`, the DNS name that appears only in the certificates of this datacenter's
+ * Returns `server.<datacenter>.<domain>`, the DNS SAN that appears only in the certificates of this datacenter's
  * servers.
  */
 export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
@@ -22,7 +22,7 @@ export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
 }
 
 /**
- * Returns the TLS files for the etcd member, or undefined on loopback without TLS.
+ * Returns the TLS files for the etcd member, or undefined if the member listens on loopback without TLS.
  *
  * @param host - the address advertised to other members
  * @throws ETCD_CERTIFICATE if other members would reject the certificate

@@ -1,9 +1,9 @@
 /**
- * Adds this server's member to a running etcd cluster, first as a learner and then as a voter.
+ * Adds this server's etcd member to a running etcd cluster, first as a learner and then as a voter.
  *
  * etcd admits one learner at a time, and rejects additions while too few members are running. Both conditions are
- * transient, so the request is retried. Another server's learner that blocks the join is removed only if that server is
- * permanently gone.
+ * transient, so the request is retried. If another server's learner blocks the join, that learner is removed only if
+ * its server is permanently gone.
  */
 
 import { type Clock, type Logger, messageOf } from '#base'
@@ -19,7 +19,7 @@ const RETRY_MS = 300
  * removed.
  */
 const ABANDONED_LEARNER_TIMEOUT_MS = 30_000
-/** How often the wait is logged. */
+/** Interval between log messages while this server waits to join. */
 const LOG_INTERVAL_MS = 10_000
 /** How often etcd is polled for a leader. */
 const READY_POLL_MS = 100
@@ -37,9 +37,10 @@ export interface JoiningDependencies {
 }
 
 /**
- * Adds a server as a learner. If the server was a member before and has lost its data, the old member is removed first.
+ * Adds a server to etcd as a learner. If the server was a member before and has lost its data, the old member is
+ * removed first.
  *
- * @returns all members
+ * @returns all etcd members
  * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the signal's reason
  */
 export async function joinMembers(
@@ -76,8 +77,8 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
   for (const member of members) {
     const { id, name, peerUrl, learner } = member
     const mine = peerUrl === self.peerUrl || name === self.name
-    // If this server's learner was added earlier but never started, reuse that learner. It has no data that could have
-    // been lost.
+    // If this server's learner was added earlier but never started, reuse that learner. A learner that never started
+    // has no data that could have been lost.
     if (mine && name === '' && learner) return members
     if (mine && name !== self.name && peers.isAlive(name)) {
       throw agentError('ETCD_ADDRESS_TAKEN', { peerUrl, name })
@@ -168,8 +169,8 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
       await promoteAndUpdate(self, dependencies)
       membership.useEndpoints([self.clientUrl])
       const members = await membership.list({ signal, timeoutMs: READY_TIMEOUT_MS })
-      // Check that the member list includes this server's member. If another etcd had bound the port, the response
-      // would have come from that etcd.
+      // Check that the member list includes this server's member. If an unrelated etcd process had bound the port, the
+      // response would have come from that process.
       if (members.some(({ name, peerUrl }) => name === self.name && peerUrl === self.peerUrl)) return true
     } catch (error) {
       signal.throwIfAborted()
@@ -188,8 +189,8 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
 }
 
 /**
- * Promotes this member to a voter, and updates its peer URL if that has changed. A new member starts as a learner, and
- * is still a learner if the server was killed while catching up.
+ * Promotes this member to a voter, and updates the member's peer URL if the URL has changed. A new member starts as a
+ * learner, and is still a learner if the server was killed while catching up.
  */
 async function promoteAndUpdate(
   { name, peerUrl, clientUrl }: StartedMember,
@@ -202,9 +203,9 @@ async function promoteAndUpdate(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
-    // If this server's etcd member still responds at its old address, another server may have taken over its name. The
-    // old address may also simply still route to this server. To distinguish the two cases, check whether the local
-    // etcd has the same member ID.
+    // If this server's etcd member still responds at its old address, another server may have taken over the member's
+    // name. The old address may also simply still route to this server. To distinguish the two cases, check whether the
+    // local etcd has the same member ID.
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }

@@ -1,6 +1,7 @@
 /**
- * The managed etcd member that is co-located with a server. For high availability it forms a cluster with the
- * datacenter's other servers. It is supervised while the server runs, and removed when the server leaves.
+ * The managed etcd member that is co-located with a server. For high availability, the member forms a cluster with the
+ * members of the datacenter's other servers. The member is supervised while the server runs, and removed when the
+ * server leaves.
  *
  * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
  * record.ts persists the member's identity.
@@ -34,8 +35,8 @@ export interface ManagedEtcdOptions {
   readonly nodeId: string
   readonly identity: () => TlsIdentity | undefined
   /**
-   * Migrates this server's existing data into the new etcd, before any other server may use that etcd. If set, this
-   * server bootstraps etcd alone and the others join.
+   * Migrates this server's existing data into the new etcd, before any other server may use that etcd. If `fill` is
+   * set, this server bootstraps etcd alone and the other servers join afterwards.
    */
   readonly fill?: ((clientUrl: string, identity: () => EtcdIdentity | undefined) => Promise<void>) | undefined
 }
@@ -154,8 +155,8 @@ export class ManagedEtcd {
       this.#directory.putAside(clock.wallMs())
       return false
     }
-    // Advertise the phase, so that a server about to bootstrap etcd sees that servers with data exist, and waits for
-    // them.
+    // Advertise this server's etcd phase through gossip. A server that is about to bootstrap etcd then sees that
+    // servers with data exist, and waits for those servers.
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')
     const hasMoved = record.peerUrl !== undefined && record.peerUrl !== this.#self.peerUrl
@@ -233,7 +234,8 @@ export class ManagedEtcd {
   }
 
   /**
-   * Bootstraps etcd with only this member, because this server has the datacenter's data. The others join afterwards.
+   * Bootstraps etcd with only this member, because this server has the datacenter's data. The other servers join
+   * afterwards.
    */
   #bootstrapAlone(): BootstrapDecision & { kind: 'bootstrap' } {
     const token = this.#dependencies.random.bytes(TOKEN_BYTES).toString('hex')
@@ -272,7 +274,10 @@ export class ManagedEtcd {
     this.#directory.forget()
   }
 
-  /** Moves the data aside after this member was removed, so that the next start joins as a new member. */
+  /**
+   * Renames the member's data directory after the member was removed from etcd, so that the next start joins as a new
+   * member.
+   */
   putAside(): void {
     this.#directory.putAside(this.#dependencies.clock.wallMs())
   }

@@ -38,7 +38,7 @@ export class EtcdMembers {
     this.#listeners.add(listener)
   }
 
-  /** Reads the member list now and then every `REFRESH_MS`. */
+  /** Reads the member list immediately, and again every `REFRESH_MS`. */
   async startPolling(): Promise<void> {
     const timer = this.#dependencies.clock.every(REFRESH_MS, () => void this.#refresh())
     this.#stop = () => timer.cancel()

@@ -63,7 +63,7 @@ export class EtcdPeers {
     return this.#lan.members().some((member) => member.name === name && member.status === 'alive')
   }
 
-  /** Resolves when the pool changes, or after `atMostMs`. @throws the signal's reason */
+  /** Resolves when the LAN pool changes, or after `atMostMs`. @throws the signal's reason */
   async changed(atMostMs: number, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<void>()

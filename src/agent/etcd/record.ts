@@ -1,6 +1,7 @@
 /**
- * Persists the identity of this server's etcd member in `etcd.json`, next to its data. A restart then needs no other
- * server, and data from another server or datacenter is rejected with a clear error.
+ * Persists the identity of this server's etcd member in `etcd.json`, next to the member's data. With this record, the
+ * member can restart without contacting another server, and data from another server or datacenter is rejected with a
+ * clear error.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -18,13 +19,13 @@ export interface EtcdOwner {
 /** The persisted record of a server's etcd member. */
 export interface EtcdRecord extends EtcdOwner {
   /**
-   * The initial members and cluster token, if this member helped to bootstrap the etcd cluster. Undefined if it joined
-   * an existing cluster.
+   * The initial members and cluster token, if this member helped to bootstrap the etcd cluster. Undefined if the member
+   * joined an existing cluster.
    */
   readonly bootstrap: { readonly members: readonly InitialMember[]; readonly token: string } | undefined
   /**
-   * Whether the member has become a voter. From then on, other members rely on its votes and log entries, so its data
-   * must not be lost.
+   * Whether the member has become a voter. From then on, other members rely on this member's votes and log entries, so
+   * this member's data must not be lost.
    */
   readonly begun: boolean
   /** The member's last peer URL. Undefined in records written by earlier Hanse versions. */
@@ -32,8 +33,8 @@ export interface EtcdRecord extends EtcdOwner {
 }
 
 /**
- * Returns the state of a data directory's etcd member. An unreadable record counts as `begun`, so that its data is
- * preserved.
+ * Returns the state of a data directory's etcd member. An unreadable record counts as `begun` (the member has been a
+ * voter), so that the member's data is preserved.
  */
 export function etcdRecordState(dataDir: string): 'none' | 'bootstrapping' | 'begun' {
   const path = join(dataDir, RECORD_FILE)
@@ -54,7 +55,7 @@ export class EtcdDirectory {
     this.#file = resolve(dataDir, RECORD_FILE)
   }
 
-  /** Whether etcd has written a WAL. Until it has, the member can safely start over. */
+  /** Whether etcd has written a WAL. A member without a WAL can safely start over. */
   get hasData(): boolean {
     const log = join(this.dataDir, 'member', 'wal')
     return existsSync(log) && readdirSync(log).some((name) => name.endsWith('.wal'))

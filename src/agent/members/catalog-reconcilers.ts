@@ -51,7 +51,10 @@ export async function seedEntries(
   await seedConfigEntries(state, { entries, datacenter, log: logSink.logger('agent') })
 }
 
-/** Returns this node's catalog fields from the configuration, including those that gossip does not carry. */
+/**
+ * Returns this node's catalog fields from the configuration, including the fields that are not distributed through
+ * gossip.
+ */
 export function ownNodeOf(config: RuntimeConfig): OwnNode {
   const { nodeName: name, advertiseAddress: lan, advertiseAddressWan: wan } = config
   const family = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')

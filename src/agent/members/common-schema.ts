@@ -10,7 +10,10 @@ import { asServer } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { STATE_SCHEMA_VERSION, type State } from '#state'
 
-/** Interval between checks. The first check also waits this long, because a new leader may not know all servers yet. */
+/**
+ * Interval between checks of the servers' supported schema versions. The first check also waits this long, because a
+ * new leader may not know all servers yet.
+ */
 const INTERVAL_MS = 30_000
 
 /**
@@ -31,7 +34,10 @@ export interface CommonSchemaDependencies {
   readonly log: Logger
 }
 
-/** Checks periodically until the schema is upgraded. @returns a function that stops the task */
+/**
+ * Checks the servers' supported schema versions periodically, until the schema is upgraded. @returns a function that
+ * stops the task
+ */
 export function startSchemaUpgrade({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
   const look = async () => {
     if (!state.hasEarlierSchema || !allSupportSchema(lan.members(), expected)) return

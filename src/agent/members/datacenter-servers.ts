@@ -38,11 +38,11 @@ export interface DatacenterServersDependencies {
 }
 
 export class DatacenterServers implements ServersPort {
-  /** Used until an operator sets an autopilot configuration. */
+  /** The autopilot configuration that applies until an operator sets one through the API. */
   readonly autopilotDefaults: AutopilotConfig
   readonly #nodeId: string
   readonly #dependencies: DatacenterServersDependencies
-  /** Maps a node ID to its status and the time when that status was first seen. */
+  /** Maps a node ID to the server's status and the time when that status was first seen. */
   readonly #seen = new Map<string, { status: string; sinceWallMs: number }>()
   readonly #cancel: () => void
 
@@ -87,8 +87,8 @@ export class DatacenterServers implements ServersPort {
   }
 
   /**
-   * Returns the servers that are etcd members but are missing from the LAN pool. They still count towards quorum. Their
-   * details come from the catalog, if available.
+   * Returns the servers that are etcd members but are missing from the LAN pool. These servers still count towards
+   * quorum. Their details come from the catalog, if available.
    */
   #onlyStored(stored: readonly StoreMember[], known: readonly DatacenterServer[]): readonly DatacenterServer[] {
     const { state, clock } = this.#dependencies

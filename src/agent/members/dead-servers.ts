@@ -76,7 +76,7 @@ export interface DeadServersDependencies {
 }
 
 /**
- * Periodically removes dead servers from the pools and the store, as long as enough live servers remain.
+ * Periodically removes dead servers from the gossip pools and the store, as long as enough live servers remain.
  *
  * @returns a function that stops the task
  */

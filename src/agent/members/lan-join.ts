@@ -41,7 +41,10 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()
   const { retryJoinIntervalMs: intervalMs, retryJoinMaxAttempts } = config
-  /** A server's own address may be in the list, so a join can succeed while it is still alone. */
+  /**
+   * The join addresses may include this server's address, so a join can succeed while this server is still the only
+   * member.
+   */
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {
     const startedMs = clock.nowMs()

@@ -33,8 +33,8 @@ const BATCH_SIZE = 100
 /** How long a catalog node may be missing from the pool before it is marked as failed. */
 const MISSING_GRACE_MS = 30_000
 /**
- * The current leader removes a missing node only after observing its absence for this long. This applies even if an
- * earlier leader marked the node unreachable long ago.
+ * The current leader removes a missing node only after this leader has itself observed the node's absence for this
+ * long. The delay applies even if an earlier leader marked the node unreachable long ago.
  */
 const REMOVAL_GRACE_MS = 10 * 60_000
 
@@ -66,7 +66,10 @@ export class MemberReconciler {
    * after the member is reaped.
    */
   readonly #seen = new Map<string, string>()
-  /** Catalog nodes that have not been members during this leadership term, and when each was first found missing. */
+  /**
+   * Catalog nodes that have not been gossip members during this leadership term, each mapped to the time when it was
+   * first found missing.
+   */
   readonly #missing = new Map<string, number>()
   #fullDueMs = 0
   #next: { readonly timer: Timer; readonly dueMs: number } | undefined
@@ -124,7 +127,10 @@ export class MemberReconciler {
     this.#schedule(DEBOUNCE_MS)
   }
 
-  /** Schedules the next run, unless one is due sooner. A run in progress schedules its own successor. */
+  /**
+   * Schedules the next reconcile run, unless a run is already due sooner. If a run is in progress, that run schedules
+   * the next run when it finishes.
+   */
   #schedule(delayMs: number): void {
     const { clock } = this.#dependencies
     const dueMs = clock.nowMs() + delayMs
@@ -160,8 +166,8 @@ export class MemberReconciler {
   }
 
   /**
-   * Returns the names to reconcile: current members first, then departed members and nodes that exist only in the
-   * catalog. Also discards the state tracked for any other name.
+   * Returns the node names to reconcile: current members first, then departed members and nodes that exist only in the
+   * catalog. Also discards the state tracked for names that are not in the result.
    */
   #allNames(): readonly string[] {
     const members = this.#dependencies.lan.members()
@@ -184,9 +190,9 @@ export class MemberReconciler {
 
   /**
    * Reconciles the named nodes. Current members go first, so that a renamed node can take over its services and checks
-   * before its old name is deregistered.
+   * before the old name is deregistered.
    *
-   * @returns whether all succeeded. A failure does not block other nodes and is retried.
+   * @returns whether every node was reconciled. A failed node does not block other nodes, and is retried.
    */
   async #reconcileNames(names: readonly string[]): Promise<boolean> {
     const { lan, log } = this.#dependencies
@@ -217,11 +223,12 @@ export class MemberReconciler {
     const member = this.#dependencies.lan.member(name)
     const isOurs = foldCase(name) === foldCase(this.#own.name)
     if (!this.#leading && !isOurs) return
-    // A member with status `leaving` either leaves soon or was marked by mistake. Leave its node and services unchanged
-    // until the status changes.
+    // A member with status `leaving` either leaves soon or got that status by mistake. Do not change the member's node
+    // and services until the status changes.
     if (member?.status === 'leaving') return
     if (member && isPresent(member)) return this.#register(member)
-    // Never deregister this server's own node: its next start restores its services from the catalog.
+    // Never deregister this server's node, because this server restores its services from the catalog at the next
+    // start.
     if (!isOurs) await this.#removeGone(name, member)
   }
 
@@ -264,12 +271,15 @@ export class MemberReconciler {
     })
   }
 
-  /** Deregisters a node that is no longer a member, if it was ever managed by gossip. */
+  /**
+   * Deregisters a node that is no longer a gossip member. A node that has no `serfHealth` check was never managed by
+   * gossip, and is left alone.
+   */
   async #removeGone(name: string, member: Member | undefined): Promise<void> {
     const { lan, state, endpoints, log } = this.#dependencies
     const key = foldCase(name)
     const seen = this.#seen.get(key)
-    // A live member may have the same name in a different case.
+    // Keep the node if a live member has the same name apart from letter case.
     const namesake = seen === undefined || seen === name ? undefined : lan.member(seen)
     if (namesake && isPresent(namesake)) return
     const read = state.read((tx) => ({ node: tx.nodes.get(name), health: tx.checks.get(name, SERF_HEALTH) })).value

@@ -17,8 +17,8 @@ export const SERVER_SERVICE = 'consul'
 const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
 
 /**
- * The catalog fields of this server's node that gossip does not carry. Every agent registers these fields for its own
- * node.
+ * The catalog fields of this server's node that are not distributed through gossip. Every agent registers these fields
+ * for its own node.
  */
 export interface OwnNode {
   readonly name: string
@@ -75,7 +75,7 @@ export function registrationOf(member: Member, own: OwnNode, registered: Node | 
     Address: ours ? own.address : member.address,
     TaggedAddresses: ours ? own.taggedAddresses : null,
     NodeMeta: ours ? own.meta : null,
-    // Do not overwrite another node's tagged addresses and metadata, which its own agent maintains.
+    // Do not overwrite another node's tagged addresses and metadata, which the agent on that node maintains.
     SkipNodeUpdate: !ours && registered?.ID === id && registered.Address === member.address,
     Service: alive ? consulService(member) : null,
     Check: healthOf(member.name, alive),

@@ -8,11 +8,16 @@
 import type { ProbeResult } from '#checks'
 import type { HealthCheck } from '#codec'
 
-/** Output limit. Each level of nested aliases adds to the output. */
+/**
+ * Maximum length of an alias check's output. A limit is needed because each level of nested aliases adds to the output.
+ */
 const MAX_ALIAS_OUTPUT_CHARACTERS = 16_384
 const RANK = { passing: 0, warning: 1, critical: 2 } as const
 
-/** Maximum depth of nested aliases to resolve. Beyond it, an alias's current status is used. */
+/**
+ * Maximum depth of nested aliases to resolve. For an alias that is nested more deeply, the alias check's current status
+ * is used.
+ */
 const MAX_DEPTH = 64
 
 /** The target of an alias. An empty `node` means this agent's node, and an empty `service` means the node itself. */
@@ -33,7 +38,7 @@ export function aliasState(id: string, target: AliasTarget, view: AliasView): Pr
   return evaluate(target, view, new Set([id]), 0)
 }
 
-/** @param seen - aliases already evaluated; visiting one again cannot change the worst status */
+/** @param seen - the aliases already evaluated; evaluating an alias a second time cannot change the worst status */
 function evaluate(target: AliasTarget, view: AliasView, seen: Set<string>, depth: number): ProbeResult {
   const checks = view.checks(target)
   if (checks === undefined) {

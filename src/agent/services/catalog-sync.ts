@@ -15,7 +15,10 @@ import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
 
 const FULL_SYNC_INTERVAL_MS = 60_000
-/** Backoff starts short, because the datacenter does not know about a service or its health until a sync succeeds. */
+/**
+ * Backoff for failed syncs. The first delay is short, because the datacenter does not know about a service or its
+ * health until a sync succeeds.
+ */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 15_000 }
 /** Maximum number of concurrent registrations. */
 const MAX_CONCURRENT_WRITES = 32
@@ -31,7 +34,10 @@ export interface LocalRecords {
   service(id: string): NodeService | undefined
   checksOf(serviceId: string): readonly HealthCheck[]
   check(id: string): HealthCheck | undefined
-  /** Whether an output change of this check is being debounced, and so does not trigger a write by itself. */
+  /**
+   * Whether a change to this check's output is being debounced. Such a change does not trigger a catalog write by
+   * itself.
+   */
   isOutputDeferred(checkId: string): boolean
 }
 
@@ -46,7 +52,7 @@ export interface SyncDependencies {
   readonly onTags: (serviceId: string, tags: readonly string[]) => void
 }
 
-/** Why a service needs syncing: its own definition changed, or only its checks did. */
+/** Why a service needs syncing: the service definition changed, or only the service's checks changed. */
 type Reason = 'service' | 'checks'
 
 export class CatalogSync {
@@ -64,7 +70,7 @@ export class CatalogSync {
   #forget = () => {}
   #stopped = false
   /**
-   * Caches comparison results: maps a local record to the catalog record that it was found equal to. Records are
+   * Caches comparison results: maps a local record to the catalog record that compared equal to it. Records are
    * immutable, so a result stays valid for the same two objects.
    */
   readonly #equal = new WeakMap<object, object>()
@@ -156,7 +162,9 @@ export class CatalogSync {
     }).value
   }
 
-  /** Yields "" and every service ID known to the catalog or this agent. */
+  /**
+   * Yields "" (for the node-level checks) and the ID of every service that the catalog or this agent has for this node.
+   */
   *#allIds(tx: ReadTx): Iterable<string> {
     yield ''
     for (const service of this.#dependencies.records.services()) yield service.ID

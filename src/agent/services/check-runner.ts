@@ -21,15 +21,21 @@ import { LimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
 import { ProbeLimiter } from './probe-limiter.ts'
 
-/** Maximum number of concurrent probes. One service may use at most half of them. Further probes wait for a slot. */
+/**
+ * Maximum number of concurrent probes. One service may use at most half of these slots. Further probes wait for a free
+ * slot.
+ */
 export const MAX_CONCURRENT_PROBES = 512
 /** Minimum interval between two probes of a check. */
 const MIN_INTERVAL_MS = 1_000
 /** The first probe runs within this time, so that a healthy service is reported quickly. */
 const FIRST_PROBE_MS = 100
-/** A warning is logged if a check waits for a slot for this long, or for its whole interval. */
+/** A warning is logged if a check waits for a probe slot for this long, or for the check's whole interval. */
 const LONG_WAIT_MS = 60_000
-/** Until a check first succeeds, the delay between its probes is this fraction of the time since the check started. */
+/**
+ * Until a check first succeeds, the delay between its probes is the time since the check started, multiplied by this
+ * fraction.
+ */
 const EARLY_RETRY_FRACTION = 1 / 4
 
 /** The host environment that probes run in. */
@@ -55,7 +61,9 @@ interface Running {
   readonly stop: AbortController
   readonly startedMs: number
   timer: Timer | undefined
-  /** Whether jitter has already been applied to the check's schedule. That happens after the check's first success. */
+  /**
+   * Whether jitter has already been applied to the check's schedule. Jitter is applied after the check's first success.
+   */
   isSpread: boolean
   successes: number
   failures: number
@@ -113,7 +121,10 @@ export class CheckRunner {
     for (const id of [...this.#running.keys()]) this.stop(id)
   }
 
-  /** Resets a TTL check's timer after an update. @param remainingMs - the TTL that remains after a restart */
+  /**
+   * Resets a TTL check's timer after an update. @param remainingMs - after an agent restart, the part of the TTL that
+   * has not elapsed yet
+   */
   touch(id: string, remainingMs?: number): void {
     const running = this.#running.get(id)
     if (running?.spec.kind !== 'ttl') return
@@ -167,8 +178,8 @@ export class CheckRunner {
         this.#log.warn(spec.id, message, { check: spec.id, ...fields })
       const dependencies = { clock, env, identity: identity?.(), signal: stop.signal, maxOutputBytes, warn }
       result = await PROBES[kind]((detour ?? spec).type, dependencies)
-      // Fall back to probing the application directly. A sidecar does not proxy checks while it is starting, or if it
-      // runs an earlier Hanse version.
+      // Fall back to probing the application directly. A sidecar does not proxy checks while the sidecar is starting,
+      // or if it runs an earlier Hanse version.
       if (detour && result.status === 'critical') {
         const direct = await PROBES[kind](spec.type, dependencies)
         if (direct.status !== 'critical') result = direct
@@ -190,8 +201,8 @@ export class CheckRunner {
   /**
    * Returns the delay until the next probe.
    *
-   * After a check's first success, or after a long series of failures, its next run is brought forward once by a random
-   * jitter. Without the jitter, checks that are registered together, as at startup, would stay synchronized.
+   * After a check's first success, or after a long series of failures, one delay is shortened by a random jitter.
+   * Without the jitter, checks that are registered together, as at startup, would stay synchronized.
    */
   #pauseMs(running: Running, result: ProbeResult): number {
     const intervalMs = Math.max(MIN_INTERVAL_MS, running.spec.type.Interval / NS_PER_MS)

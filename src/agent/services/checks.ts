@@ -22,11 +22,11 @@ export type RegistrationOrigin = 'http' | 'configuration'
 export interface CheckEntry {
   /** Undefined for a maintenance check. */
   readonly spec: CheckSpec | undefined
-  /** The sidecar address through which the check is probed, if it is exposed. */
+  /** If the check is exposed through a sidecar, the sidecar address that the check probes. */
   readonly detour?: ExposedAddress | undefined
   readonly origin: RegistrationOrigin
   record: HealthCheck
-  /** Monotonic time at which the status became critical. */
+  /** Monotonic time at which the check became critical. */
   criticalSinceMs: number | undefined
   /** Set while an output change is being debounced. */
   outputTimer: Timer | undefined
@@ -65,7 +65,10 @@ export class LocalChecks {
   readonly #dependencies: LocalChecksDependencies
   readonly #entries = new Map<string, CheckEntry>()
   readonly #byService = new Map<string, Map<string, CheckEntry>>()
-  /** Alias check IDs by their local target service, with "" for the node. */
+  /**
+   * The IDs of alias checks, keyed by the ID of the local service that they mirror. The key is "" for aliases of the
+   * node.
+   */
   readonly #aliases = new Map<string, Set<string>>()
   readonly #runner: CheckRunner
   #cancelWatch: () => void = () => {}
@@ -100,8 +103,8 @@ export class LocalChecks {
   }
 
   /**
-   * Adds a check or replaces the one with the same ID. An existing check keeps its status, because a definition's
-   * `Status` applies only to new checks. An unchanged check keeps running uninterrupted.
+   * Adds a check, or replaces the check that has the same ID. An existing check keeps its status, because a
+   * definition's `Status` applies only to new checks. An unchanged check keeps running uninterrupted.
    */
   put(spec: CheckSpec, origin: RegistrationOrigin): void {
     const before = this.#entries.get(spec.id)
@@ -161,8 +164,8 @@ export class LocalChecks {
   }
 
   /**
-   * Updates the checks after a service was added, removed or changed. Checks carry the service's name and tags, and
-   * alias checks depend on the service.
+   * Updates the checks after a service was added, removed or changed. Check records include the service's name and
+   * tags, and alias checks depend on the service.
    */
   serviceChanged(id: string): void {
     const service = this.#dependencies.service(id)
@@ -216,8 +219,8 @@ export class LocalChecks {
   }
 
   /**
-   * Returns the services that have been critical for longer than `DeregisterCriticalServiceAfter`, each with the
-   * check's ID.
+   * Returns the services that have been critical for longer than `DeregisterCriticalServiceAfter`, each mapped to the
+   * ID of the critical check.
    */
   overdue(minimumMs: number): ReadonlyMap<string, string> {
     const nowMs = this.#dependencies.clock.nowMs()

@@ -19,13 +19,13 @@ import {
 import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
 
-/** The range from which sidecars without a port are assigned one. */
+/** The port range for sidecars whose definition does not specify a port. */
 export const SIDECAR_PORTS = { first: 21_000, last: 21_255 } as const
 const SIDECAR_CHECK_NS = 10e9
 const MAX_ID_CHARACTERS = 1_024
 /**
- * Maximum number of checks per service. Renaming or removing a service updates all of its checks, and that must fit in
- * one store transaction.
+ * Maximum number of checks per service. Renaming or removing a service updates all of its checks, and those updates
+ * must fit in one store transaction.
  */
 export const MAX_CHECKS_PER_SERVICE = 100
 
@@ -37,7 +37,7 @@ export interface CheckSpec {
   readonly type: AgentCheckType
   /**
    * Set if the check was registered separately from a service. The catalog record of such a check shows the interval
-   * and timeout even if they are 0.
+   * and timeout even if their values are 0.
    */
   readonly alone?: true
 }
@@ -78,7 +78,9 @@ function proxyOf(proxy: ConnectProxyConfig): ConnectProxyConfig {
   return { ...proxy, Upstreams }
 }
 
-/** Adds a service's IP address under the `lan_` and `wan_` tags for its address family. */
+/**
+ * Adds a service's IP address to its tagged addresses, under the `lan_` and `wan_` keys for the address's IP family.
+ */
 function taggedAddresses(
   given: Readonly<Record<string, ServiceAddress>> | null,
   address: string,
@@ -165,7 +167,7 @@ export function withSidecarOf(
   return { ...definition, Connect: { Native: definition.Connect?.Native ?? false, SidecarService } }
 }
 
-/** Pins the sidecar's assigned port in the definition, so that it stays the same after a restart. */
+/** Writes the sidecar's assigned port into the service definition, so that the port stays the same after a restart. */
 export function withSidecarPort(definition: AgentServiceDefinition, port: number | undefined): AgentServiceDefinition {
   const asked = definition.Connect?.SidecarService
   if (!definition.Connect || !asked || port === undefined) return definition

@@ -1,9 +1,9 @@
 /**
- * Routes a service's health checks through its sidecar if the sidecar exposes checks (`proxy.expose.checks`). The
- * application may listen on an address that the agent cannot reach.
+ * Routes a service's health checks through its sidecar if the sidecar exposes checks (`proxy.expose.checks`). This is
+ * needed if the application listens on an address that the agent cannot reach.
  *
- * Each check gets its own sidecar port. The port is stored in the check's catalog record, from which the sidecar learns
- * which port to listen on.
+ * Each check gets a separate sidecar port. The port is stored in the check's catalog record, from which the sidecar
+ * learns which port to listen on.
  */
 import { formatHostPort, type Logger } from '#base'
 import { HealthCheckDefinition, type NodeService } from '#codec'
@@ -32,7 +32,7 @@ export interface ExposedChecksDependencies {
   readonly onChange: (serviceId: string) => void
 }
 
-/** A local sidecar. It is watched because a config entry can enable exposed checks at any time. */
+/** A local sidecar. Every local sidecar is watched, because a config entry can enable exposed checks at any time. */
 interface Sidecar {
   readonly application: string
   /** The sidecar's address, or undefined while it exposes no checks. */
@@ -44,7 +44,7 @@ export class ExposedChecks {
   readonly #node: string
   readonly #dependencies: ExposedChecksDependencies
   readonly #sidecars = new Map<string, Sidecar>()
-  /** The sidecars that expose checks, with their addresses, by application service ID. */
+  /** The sidecars that expose checks. Maps an application's service ID to the IDs and addresses of its sidecars. */
   readonly #exposing = new Map<string, Map<string, string>>()
   /** Exposed ports, by check ID. */
   readonly #ports = new Map<string, number>()
@@ -104,8 +104,8 @@ export class ExposedChecks {
   }
 
   /**
-   * Picks a free exposed port. Prefers the port that the check had before a restart, because the sidecar already
-   * listens there.
+   * Picks a free exposed port. Prefers the port that the check had before the agent restarted, because the sidecar
+   * already listens on that port.
    */
   #freePort({ id }: CheckSpec): number | undefined {
     for (const other of this.#ports.keys()) if (!this.#dependencies.hasCheck(other)) this.#ports.delete(other)

@@ -23,7 +23,10 @@ const LAST_ALIVE_FILE = 'last-alive'
 export class LocalFiles {
   readonly #root: string
   readonly #log: Logger
-  /** Paths of the existing files. Most removed records have no file, and this set avoids a system call for them. */
+  /**
+   * Paths of the registration files that exist. Most removed records were never persisted, and this set avoids a system
+   * call when such a record is removed.
+   */
   readonly #present = new Set<string>()
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -50,7 +53,7 @@ export class LocalFiles {
   save(kind: RecordKind, id: string, value: unknown): void {
     const path = this.#path(kind, id)
     attempt(path, () => {
-      // Skip fsync for TTL states, which are rewritten often and soon outdated.
+      // Skip fsync for the states of TTL checks, which are rewritten often and are soon outdated.
       const flush = kind !== 'check-state'
       writeFileSync(`${path}${TEMPORARY_SUFFIX}`, `${JSON.stringify(value)}\n`, { mode: 0o600, flush })
       renameSync(`${path}${TEMPORARY_SUFFIX}`, path)
@@ -67,8 +70,8 @@ export class LocalFiles {
   }
 
   /**
-   * Loads every record of a kind with `parse`. Invalid files are renamed. A file with a disallowed script check is
-   * skipped, but stays in place.
+   * Loads every record of a kind with `parse`. An invalid file is renamed. A file with a disallowed script check is
+   * skipped, but is not renamed.
    */
   load<T>(kind: RecordKind, parse: (json: unknown) => T): readonly T[] {
     const directory = join(this.#root, kind)

@@ -1,9 +1,9 @@
 /**
- * A fair concurrency limiter for probes, so that one service's slow checks do not delay those of other services.
+ * A fair concurrency limiter for probes, so that one service's slow checks do not delay the checks of other services.
  *
  * A service gets another slot only while it holds fewer slots than remain free. A single busy service therefore gets
- * half of the slots, two get a third each, and some slots always stay free for a service that has none. No running
- * probe is ever aborted. Waiting services get slots in round-robin order.
+ * half of the slots, two busy services get a third each, and some slots always stay free for a service that has none.
+ * No running probe is ever aborted. Waiting services get slots in round-robin order.
  */
 
 export class ProbeLimiter<T> {
@@ -35,14 +35,15 @@ export class ProbeLimiter<T> {
 
   /** Assigns a slot to a queued item. @returns undefined if no queued item is eligible */
   next(): T | undefined {
-    // Every skipped service holds at least one slot, which bounds this scan.
+    // This loop skips only services that hold at least one slot, so the number of slots bounds the number of
+    // iterations.
     for (const [service, waiting] of this.#waiting) {
       const held = this.#held.get(service) ?? 0
       if (held >= this.#limit - this.#taken) continue
       const [item] = waiting
       if (item === undefined) continue
       waiting.delete(item)
-      // Move a service that has more work to the back of the queue.
+      // If the service has more queued items, move the service to the back of the queue.
       this.#waiting.delete(service)
       if (waiting.size > 0) this.#waiting.set(service, waiting)
       this.#held.set(service, held + 1)

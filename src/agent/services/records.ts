@@ -80,7 +80,7 @@ export function stateFromJson(json: unknown): StoredState {
   return { id, result: { status, output }, expiresWallMs }
 }
 
-/** An invalid registration file. Its message becomes the reason in LOCAL_FILE_CORRUPT. */
+/** Thrown for an invalid registration file. The error's message becomes the reason in LOCAL_FILE_CORRUPT. */
 export class RecordError extends Error {}
 
 function members(json: unknown): Readonly<Record<string, unknown>> {

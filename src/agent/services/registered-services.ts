@@ -41,7 +41,7 @@ export class RegisteredServices {
   readonly #sync: CatalogSync
   readonly #listeners = new Set<() => void>()
   #stopReaping: () => void = () => {}
-  /** Services changed by the current call. Undefined between calls. */
+  /** The IDs of the services changed by the operation in progress. Undefined between operations. */
   #touched: Set<string> | undefined
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -168,7 +168,7 @@ export class RegisteredServices {
       try {
         this.#registry.persistState({ id, result, expiresWallMs })
       } catch (error) {
-        // A full disk must not make a healthy service critical. The update applies, but is lost on restart.
+        // A full disk must not make a healthy service critical. The TTL update still applies, but is lost on restart.
         this.#dependencies.log.warn('failed to persist check state', { check: id, error: messageOf(error) })
       }
     })

@@ -1,8 +1,8 @@
 /**
- * The registry of local services, checks and maintenance markers, with their persistence.
+ * The registry of local services, checks and maintenance markers, and their persistence on disk.
  *
  * Files are written before memory is changed, so a registration that cannot be persisted is rejected entirely.
- * Definitions from the configuration are not persisted, and take precedence over persisted ones.
+ * Definitions from the configuration are not persisted, and take precedence over persisted registrations.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -53,7 +53,8 @@ export const MAX_DOWNTIME_MS = 5 * 60_000
 
 /**
  * Throws for an invalid definition. On a reload, a script check can pass configuration validation and still be rejected
- * here, because enabling script checks takes effect only after a restart. The error message explains this.
+ * here, because enabling script checks takes effect only after a restart. In that case the error message says that a
+ * restart is needed.
  */
 const rejectDefinition: OnFault = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
@@ -109,8 +110,8 @@ export class LocalRegistry {
    */
   load(definitions: Definitions): void {
     const rules = this.#rules('http')
-    // A file with an invalid definition is renamed, as a corrupt file is. A file with a disallowed script check is
-    // skipped, but stays in place.
+    // A file with an invalid definition is treated as corrupt and is renamed. A file with a disallowed script check is
+    // skipped, but is not renamed.
     this.#files.load('services', (json) => {
       this.#applyPlans(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
     })
@@ -129,7 +130,10 @@ export class LocalRegistry {
     this.noteAlive()
   }
 
-  /** Called periodically, so that the next start knows how long the agent was down. */
+  /**
+   * Records that the agent is running now. Called periodically, so that the next start knows how long the agent was
+   * down.
+   */
   noteAlive(): void {
     try {
       this.#files.noteAlive(this.#dependencies.clock.wallMs())
@@ -305,8 +309,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Lets the configuration take over a service that was registered over HTTP: removes the service's persisted file and
-   * the checks that were registered together with the service.
+   * Prepares a service that was registered over HTTP for being replaced by a definition from the configuration. Removes
+   * the service's persisted file and the checks that were registered together with the service.
    */
   #takeOver(id: string, wantedChecks: ReadonlySet<string>): void {
     this.#files.remove('services', id)
@@ -337,8 +341,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Returns the existing checks of the planned services that the plans no longer define. Maintenance checks and the
-   * configuration's standalone checks are excluded.
+   * Returns the checks that the planned services currently have but that are missing from `plans`. Maintenance checks
+   * and the configuration's standalone checks are excluded.
    */
   #checksLeft(plans: readonly ServicePlan[]): readonly CheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {

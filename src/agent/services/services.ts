@@ -21,7 +21,10 @@ import {
 export interface ServiceEntry {
   readonly service: NodeService
   readonly origin: RegistrationOrigin
-  /** The definition as persisted, including its sidecar's port. A sidecar is persisted as part of its parent. */
+  /**
+   * The service definition as persisted, including the sidecar's port. A sidecar is persisted as part of its parent
+   * service's definition.
+   */
   readonly definition: AgentServiceDefinition
   /** For a sidecar, the ID of the service that it belongs to. */
   readonly parent: string | undefined
@@ -80,7 +83,10 @@ export class LocalServices {
     return [plan(definition, undefined), plan(sidecar, id)]
   }
 
-  /** An existing sidecar keeps its port, because its proxy already listens there. */
+  /**
+   * Returns the sidecar's definition. An existing sidecar keeps its port, because the running proxy already listens on
+   * that port.
+   */
   #sidecarFor(definition: AgentServiceDefinition, reserved: ReadonlySet<number>): AgentServiceDefinition | undefined {
     if (!definition.Connect?.SidecarService) return undefined
     const id = sidecarId(definition)

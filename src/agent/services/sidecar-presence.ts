@@ -3,8 +3,8 @@
  * a sidecar that has stopped polling.
  *
  * A sidecar whose token has lost its ACL permissions keeps using its last config for a while, and can no longer update
- * its own health checks. The agent therefore detects that the requests have stopped. Like a maintenance check, this
- * check exists only while there is a problem.
+ * its health checks. The agent therefore has to detect that the sidecar's requests have stopped. Like a maintenance
+ * check, the `Sidecar Rules` check exists only while there is a problem.
  */
 import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'
@@ -32,14 +32,14 @@ export interface PresenceDependencies {
 interface Sidecar {
   openRequests: number
   timer: Timer | undefined
-  /** Whether the check currently exists. */
+  /** Whether the sidecar currently has the `Sidecar Rules` check. */
   shown: boolean
 }
 
 export class SidecarPresence {
   readonly #nodeName: string
   readonly #dependencies: PresenceDependencies
-  /** By sidecar service ID. Contains only sidecars registered with this agent. */
+  /** The sidecars registered with this agent, keyed by service ID. */
   readonly #sidecars = new Map<string, Sidecar>()
 
   constructor(nodeName: string, dependencies: PresenceDependencies) {

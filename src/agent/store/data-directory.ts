@@ -13,7 +13,8 @@ export interface DataDirectory {
   /** Deletes the directory after shutdown, if it is temporary (`-dev`). */
   release(): void
   /**
-   * Records that other servers now depend on the directory's contents, so that a failed start no longer deletes them.
+   * Records that other servers now depend on the directory's contents, so that a failed start no longer deletes the
+   * contents.
    */
   keep(): void
   /**

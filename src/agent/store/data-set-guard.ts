@@ -39,10 +39,11 @@ export class DataSetGuard {
   readonly #dependencies: DataSetGuardDependencies
   readonly #conflict = new AbortController()
   /**
-   * The servers that have confirmed that they use the same store as this server, keyed by their identity at that time.
+   * The servers that have confirmed that they use the same store as this server. Each entry consists of the server's
+   * name, address and node ID at the time of the confirmation.
    */
   readonly #sharing = new Set<string>()
-  /** The identity of this server's store. Undefined until it has been determined. */
+  /** The `DataSet` record of this server's store. Undefined until `monitor()` is called. */
   #own: DataSet | undefined
   #cancel = () => {}
   #timer: Timer | undefined
@@ -61,8 +62,8 @@ export class DataSetGuard {
   /**
    * Returns an error if another server already has data. Called only if this server has no data.
    *
-   * The check runs twice, because gossip may lag: a server that bootstraps etcd together with this server can appear
-   * before its etcd tag does.
+   * The check runs twice, because gossip may lag: a server that bootstraps etcd together with this server can appear in
+   * the LAN pool before its etcd tag has arrived.
    *
    * @param joins - whether this server uses the managed etcd. If so, other servers that use the managed etcd are not a
    *   conflict.

@@ -31,9 +31,9 @@ function hasOnlyConsulData(dataDir: string): boolean {
 }
 
 /**
- * Rejects the data directory of a Consul server. Hanse cannot read Consul's data, so it would start an empty datacenter
- * with that server's identity, and secondaries would then replicate the empty state. A directory in which Hanse has
- * already run is accepted.
+ * Rejects the data directory of a Consul server. Hanse cannot read Consul's data, so Hanse would start an empty
+ * datacenter with the Consul server's identity, and secondaries would then replicate the empty state. A directory in
+ * which Hanse has already run is accepted.
  *
  * @returns a warning if the outcome depends on the external etcd; see `checkExternalStore()`
  * @throws DATA_OF_CONSUL
@@ -108,8 +108,8 @@ export interface MoveDependencies {
 }
 
 /**
- * Migrates an embedded store into a new, unused store, and then renames the embedded store as a backup. It is safe to
- * interrupt and rerun.
+ * Migrates an embedded store into a new, unused store, and then renames the embedded store's directory to keep it as a
+ * backup. The migration is safe to interrupt and rerun.
  *
  * @throws the error of either store, leaving the embedded store unchanged
  */

@@ -39,7 +39,7 @@ export interface OpenStore {
   readonly etcd?: {
     /** Removes the member from etcd when its server leaves permanently. */
     leave(): Promise<void>
-    /** Moves the member's data aside, so that the next start joins as a new member. */
+    /** Renames the etcd member's data directory, so that the next start joins as a new member. */
     putAside(): void
   }
   /** The etcd cluster's membership. Set only for the managed etcd, where each server runs one member. */

@@ -78,7 +78,8 @@ async function editOf(context: CommandContext): Promise<Edit> {
   return (fields) => {
     const edited: Readonly<Record<string, unknown>> = { ...fields, ...given }
     if (Object.keys(kubernetes).length === 0) return edited
-    // Merge, so that changing only the host preserves the CA certificate and the JWT.
+    // Merge into the existing `Config`, so that changing only the Kubernetes host preserves the CA certificate and the
+    // JWT.
     return { ...edited, Config: { ...Object(edited['Config']), ...kubernetes } }
   }
 }

@@ -37,7 +37,7 @@ export async function expandIdPrefix(agent: AgentApi, what: keyof typeof LISTS, 
   throw cliError('ARGUMENTS', { message: `Cannot find the ${what} "${given}": ${state}` })
 }
 
-/** Expands the ID prefix of each link to the full ID. @throws the errors of `expandIdPrefix()` */
+/** Expands the ID prefix in each policy or role link to the full ID. @throws the errors of `expandIdPrefix()` */
 export async function expandLinkIds<T extends { readonly ID: string }>(
   agent: AgentApi,
   what: 'policy' | 'role',

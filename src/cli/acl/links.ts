@@ -80,7 +80,7 @@ export function requireAnyLink(what: string, links: readonly (readonly unknown[]
 
 /** Parses `-var name:value`. The only variable that templates support is `name`. @throws FLAG_VALUE */
 export function templateVariablesOf(flags: Flags, prefix = ''): { Name: string } | null {
-  // -append-templated-policy takes its variable from -append-var, or else from -var.
+  // -append-templated-policy takes its template variable from -append-var, or from -var if -append-var is not given.
   const flag = flags.list(`${prefix}var`).length > 0 ? `${prefix}var` : 'var'
   const values = flags.list(flag).map((text) => {
     const colon = text.indexOf(':')
@@ -114,8 +114,8 @@ export function mergeLinks(before: Links, more: Links): Links {
 }
 
 /**
- * Returns the links in `before`, with each list (policies, service identities, …) replaced by the corresponding list in
- * `by`, unless that list is empty.
+ * Returns a copy of `before` in which each list (policies, service identities, …) is replaced by the corresponding list
+ * in `by`. Where the list in `by` is empty, the list from `before` is retained.
  */
 export function replaceLinks(before: Links, by: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>

@@ -13,7 +13,7 @@ import { FORMAT_FLAGS } from './text.ts'
 
 /** Describes a type of ACL object that has both an ID and a name. */
 export interface NamedObjects<T> {
-  /** Name of the type in messages, and also its path segment in the HTTP API. */
+  /** The object type's name, used in messages and as the path segment in the HTTP API. */
   readonly noun: 'policy' | 'role'
   readonly kind: Kind<T>
   readonly named: (name: string) => ApiResource<T>

@@ -123,7 +123,7 @@ const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
   ]),
 )
 
-/** Computes a token's links after an update. */
+/** Computes the policies, roles and identities that a token has after an update. */
 function updatedLinks(before: Links, flags: Flags): Links {
   const given = linksOf(flags)
   const [added, instead] = [mergeLinks(before, given), replaceLinks(before, given)]
@@ -160,7 +160,8 @@ export const update: Command = {
       const accessor = await accessorOf(agent, flags)
       const path = pathOf(accessor)
       const read = (where: Query) => agent.get(`Error reading token "${accessor}"`, { path, kind: ACLToken }, where)
-      // A local token exists only in its own datacenter. Global tokens are read from the primary.
+      // A local token exists only in the datacenter that created it, so read it there. Read a global token from the
+      // primary datacenter.
       const where = (await read(FRESH_READ)).Local ? FRESH_READ : await primaryReadQuery(agent)
       const written = await retryOnCasConflict(async () => {
         const before = await read(where)

@@ -24,7 +24,7 @@ async function fetchNodes(agent: AgentApi, flags: Flags): Promise<readonly Shown
   const service = flags.string('service')
   if (service === undefined) return agent.get(ERROR_PREFIX, NODES, query)
   const instances = await agent.get(ERROR_PREFIX, instancesOf(service), query)
-  // List a node only once, even if it runs several instances.
+  // List a node only once, even if it runs several instances of the service.
   const nodes = new Map(instances.map((each) => [each.Node, { ...each, Meta: each.NodeMeta }] as const))
   return [...nodes.values()]
 }
@@ -73,7 +73,7 @@ export const command: Command = {
     const { flags, print, warn } = context
     return withAgent(context, async (agent) => {
       const nodes = await fetchNodes(agent, flags)
-      // Use standard error, because scripts treat empty standard output as "no nodes".
+      // Print the notice to standard error, because scripts treat empty standard output as "no nodes".
       if (nodes.length === 0) warn('No nodes match the given query - try expanding your search.')
       else print(flags.bool('detailed') ? detailed(nodes) : standard(nodes))
       return 0

@@ -10,7 +10,7 @@ import type { Command } from '../command.ts'
 
 const JSON_INDENT = '    '
 
-/** Renders lines as a tree, according to their depth. */
+/** Renders the lines of an explained discovery chain as a tree, indenting each line by its depth. */
 function treeOf(lines: ExplainedChain['Lines']): string {
   const isLast = lines.map(({ Depth }, at) => {
     const next = lines.slice(at + 1).find((line) => line.Depth <= Depth)

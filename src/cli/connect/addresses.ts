@@ -8,7 +8,8 @@ import { cliError } from '../errors.ts'
 const GATEWAY_PORT = 8443
 
 /**
- * Parses an address flag, or returns `fallback` if it is unset. An omitted port defaults to `port`. @throws FLAG_VALUE
+ * Parses a host:port flag, or returns `fallback` if the flag is unset. An omitted port defaults to `port`. @throws
+ * FLAG_VALUE
  */
 export function addressFlag(flags: Flags, name: string, fallback: HostPort, port = fallback.port): HostPort {
   const text = flags.string(name)

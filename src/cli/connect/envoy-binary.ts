@@ -15,7 +15,7 @@ type Environment = CommandContext['env']
 
 const VERSION_BYTES = 4_096
 const SECRET_FILE_MODE = 0o600
-/** A tmpfs, so files in it never reach the disk. */
+/** A directory on a tmpfs, so its files never reach the disk. */
 const TMPFS_DIRECTORY = '/dev/shm'
 const STDIN = 0
 
@@ -69,8 +69,8 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
 const HOT_RESTART = /^--(restart-epoch|base-id|base-id-path|use-dynamic-base-id|disable-hot-restart)\b/
 
 /**
- * Replaces this process with Envoy, which keeps the PID and output streams and receives signals directly. The bootstrap
- * configuration contains the token, so it is passed as an unlinked file on standard input.
+ * Replaces this process with Envoy, which keeps the PID and output streams and receives signals directly. Because the
+ * bootstrap configuration contains the ACL token, the bootstrap is passed as an unlinked file on standard input.
  *
  * @param words - extra command-line arguments for Envoy
  * @throws FILE_UNWRITABLE
@@ -79,7 +79,8 @@ export function execEnvoy(program: string, bootstrap: string, words: readonly st
   const file = writeUnlinkedFile(bootstrap)
   if (env.HANSE_STOP_WITH_STDIN === '1') killOnStdinClose(env)
   closeSync(STDIN)
-  // open() returns the lowest free descriptor, which is now standard input.
+  // open() returns the lowest free descriptor. Descriptor 0 was just closed, so the bootstrap file becomes standard
+  // input.
   const input = openSync(`/dev/fd/${file}`, 'r')
   const own = [
     ...(words.some((word) => HOT_RESTART.test(word)) ? [] : ['--disable-hot-restart']),

@@ -53,7 +53,7 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
 
 /** The parts of an Envoy bootstrap that come from the command line and not from the proxy's registration. */
 export interface EnvoySettings {
-  /** The proxy's catalog node, if it is not the agent's node. */
+  /** The proxy's catalog node. Set only if the proxy is not registered on the agent's node. */
   readonly node?: string
   /** The address of the admin interface, or the path of its Unix socket. */
   readonly admin: HostPort | string
@@ -68,7 +68,7 @@ export interface EnvoySettings {
 /**
  * Returns the Envoy bootstrap JSON for a registered proxy. The JSON contains the ACL token from the `http` options.
  *
- * @param context - its `-grpc-*` flags and CONSUL_GRPC_* variables select the xDS server
+ * @param context - supplies the `-grpc-*` flags and CONSUL_GRPC_* variables, which select the xDS server
  * @throws the errors of xdsServer()
  */
 export async function envoyBootstrap(
@@ -210,8 +210,8 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
 async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
   const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
-  // Request freebind with a proxy config key of its own. A Hanse server without freebind support ignores that key, so
-  // it never sends a listener that Envoy cannot bind.
+  // Freebind is requested through a separate proxy config key. A Hanse server without freebind support ignores that
+  // key, and so never sends a listener that Envoy cannot bind.
   return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN_CONFIG_KEY]: true } : undefined
 }
 

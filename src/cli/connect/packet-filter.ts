@@ -1,7 +1,7 @@
 /**
  * Installs transparent proxy redirection rules in a network namespace, using nftables or falling back to iptables.
  *
- * IPv6 traffic must never bypass the sidecar, so it is blocked if the kernel cannot redirect it. If the kernel can
+ * IPv6 traffic must never bypass the sidecar, so IPv6 is blocked if the kernel cannot redirect it. If the kernel can
  * neither redirect nor block IPv6, installation fails unless the namespace has no IPv6 address.
  */
 import { accessSync, constants } from 'node:fs'
@@ -28,7 +28,7 @@ const IPTABLES = { ip: 'iptables', ip6: 'ip6tables' } as const
 const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net/if_inet6; test $? = 1; }'
 
 /**
- * Replaces the rules in the network namespace given by `-netns`, or in this process's namespace.
+ * Replaces the redirection rules in the network namespace given by `-netns`, or in this process's namespace.
  *
  * @returns whether IPv6 is redirected or blocked; undefined if no IPv6 rules were installed
  * @throws REDIRECT_FAILED
@@ -49,7 +49,7 @@ export async function installRedirectRules(
 }
 
 class PacketFilter {
-  /** The errors of all failed attempts. */
+  /** The errors of all failed attempts to install the rules. */
   readonly problems = new Set<string>()
   readonly #context: CommandContext
   readonly #wanted: Redirection

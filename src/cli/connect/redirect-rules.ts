@@ -18,7 +18,7 @@ export interface Redirection {
   readonly withoutNetworks: readonly string[]
   /** Users whose traffic is not redirected, including the sidecar's user. */
   readonly withoutUsers: readonly string[]
-  /** The target of DNS queries that are sent over IPv4. */
+  /** The address and port to which IPv4 DNS queries are redirected. */
   readonly dns?: { readonly address: string; readonly port: number }
 }
 
@@ -44,7 +44,7 @@ const ESTABLISHED = {
 export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]): string =>
   lines(families.flatMap((rules) => [...nftDeletion(rules.family), ...nftTable(wanted, rules)]))
 
-/** The input of `nft -f -` that removes the IPv6 rules. */
+/** The input for `nft -f -` that removes the IPv6 rules. */
 export const NFT_DELETE_IPV6_RULES = lines(nftDeletion('ip6'))
 
 /** Adds the table before deleting it, because nft fails to delete a table that does not exist. */
@@ -138,7 +138,10 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
 /** Renders the `ip6tables-restore --noflush` input that removes Hanse's redirect rules or block rules. */
 export const iptablesRemovalInput = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
 
-/** Declaring a chain flushes it if it exists. */
+/**
+ * Renders the declarations of Hanse's chains. In iptables-restore, declaring a chain that already exists flushes that
+ * chain.
+ */
 function emptyChains(action: FamilyRules['action']): readonly string[] {
   return [`*${iptablesJumps(action).table}`, `:${TABLE_NAME}_out - [0:0]`, `:${TABLE_NAME}_in - [0:0]`]
 }

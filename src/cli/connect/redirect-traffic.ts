@@ -88,10 +88,10 @@ function redirectionOf(flags: Flags, known: RegisteredPorts): Redirection {
 }
 
 /**
- * Redirects traffic to a registered sidecar, using the ports in its registration.
+ * Redirects traffic to a registered sidecar, using the ports in the sidecar's registration.
  *
  * @param context - supplies `-proxy-uid`, `-ipv6` and the `-exclude-*` flags, which `k8s pod-init` accepts too
- * @param node - the sidecar's catalog node, if it is not the agent's node
+ * @param node - the sidecar's catalog node, if the sidecar is not registered on the agent's node
  * @throws PROXY_NOT_TRANSPARENT, REDIRECT_FAILED, REQUEST_FAILED, ARGUMENTS, FLAG_VALUE
  */
 export async function redirectToProxy(

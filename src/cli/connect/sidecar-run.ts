@@ -19,7 +19,7 @@ import { AGENT_SERVICES, sidecarsOf } from './registered-proxy.ts'
 const AGENT_RETRY_MS = 1_000
 
 /**
- * Finds the sidecar's ID, retrying while the agent is unavailable, for example because it is still starting. @throws
+ * Finds the sidecar's ID. Retries while the agent is unavailable, for example during the agent's startup. @throws
  * NO_SIDECAR
  */
 async function findSidecar(client: HttpClient, serviceId: string, log: Logger, signal: AbortSignal): Promise<string> {
@@ -63,7 +63,7 @@ export async function runSidecar(context: CommandContext): Promise<number> {
   return 0
 }
 
-/** Prints the settings that the built-in sidecar ignores. @returns 1 if there are any */
+/** Prints the settings that the built-in sidecar ignores. @returns exit status 1 if any setting is ignored */
 async function check(proxyId: string, client: HttpClient, { stdout }: CommandContext): Promise<number> {
   const unsupported = unsupportedSettings(await fetchSidecarConfig(proxyId, client))
   for (const setting of unsupported) stdout.write(`No effect on the built-in sidecar: ${setting}\n`)

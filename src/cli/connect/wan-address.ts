@@ -10,7 +10,7 @@ import { codeOf, type HostPort } from '#base'
 
 const FIRST_UNPRIVILEGED_PORT = 1024
 
-/** Binds a socket and closes it again. */
+/** Tests whether an address can be bound, by opening a listener on it and closing the listener again. */
 async function probe(at: HostPort): Promise<'bound' | 'no-address' | 'failed'> {
   const server = createServer((socket) => socket.destroy())
   try {
@@ -28,7 +28,10 @@ export async function isActiveAddress(host: string): Promise<boolean> {
   return isListed && (await probe({ host, port: 0 })) === 'bound'
 }
 
-/** Whether the WAN address needs its own listener in addition to `bind`. A host name is never bound. */
+/**
+ * Whether the WAN address needs a separate listener, in addition to the listener on `bind`. A WAN address that is a
+ * host name never gets a listener.
+ */
 export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
   const isWildcard = bind.host === '::' || (bind.host === '0.0.0.0' && isIP(wan.host) === 4)
   return isIP(wan.host) !== 0 && !(bind.port === wan.port && (isWildcard || bind.host === wan.host))
@@ -38,8 +41,8 @@ export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
  * Decides how Envoy binds a gateway's WAN address: normally, with `freebind`, or not at all.
  *
  * Envoy rejects a listener that it cannot bind, so `freebind` is chosen only if the port is unused and Envoy has the
- * privileges for that port. Both need checking, because the WAN port may be a load balancer's port that was never meant
- * for this host.
+ * privileges for that port. Both conditions must be checked, because the WAN port may be a load balancer's port that
+ * was never meant for this host.
  *
  * @param runsAsThisUser - false if the command only prints the bootstrap. Envoy may then run with fewer privileges.
  */

@@ -1,5 +1,6 @@
 /**
- * Determines the xDS server for an Envoy bootstrap: its gRPC address and the CA that verifies its certificate.
+ * Determines the xDS server for an Envoy bootstrap: the server's gRPC address, and the CA that verifies the server's
+ * certificate.
  */
 import { type HostPort, parseHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, clientError, type HttpClientOptions } from '#client'

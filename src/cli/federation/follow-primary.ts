@@ -1,6 +1,6 @@
 /**
  * `hanse federation follow-primary`: confirms that a secondary should start replicating from its primary. Confirmation
- * is needed if the primary was rebuilt, or if the secondary already had data of its own when it joined.
+ * is needed if the primary was rebuilt, or if the secondary already had data when it joined the federation.
  */
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS, readTextFile } from '../api-flags.ts'

@@ -1,8 +1,9 @@
 /**
- * `hanse federation import`: generates the configuration directory for a secondary's server from the federation secret.
+ * `hanse federation import`: uses the federation secret to generate the configuration directory for a server in a
+ * secondary datacenter.
  *
- * The CA private key is used to sign the server's certificate but is not written to disk, because the server does not
- * need it.
+ * The CA private key is used to sign the server's certificate. The key is not written to disk, because the server does
+ * not need it.
  */
 import { join, resolve } from 'node:path'
 import type { LoadedConfig } from '#agent'
@@ -25,7 +26,10 @@ import { CERTIFICATE_FLAGS, certificateContents, DEFAULT_CERTIFICATE_DOMAIN } fr
 
 const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
-/** `-config-dir` loads files in name order, so settings in files that sort after this one take precedence. */
+/**
+ * The name of the generated settings file. `-config-dir` loads files in name order, so files whose names sort later
+ * override these settings.
+ */
 const SETTINGS_FILE = 'federation.json'
 const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', kept: 'Kept', replaced: 'Replaced' }
 
@@ -86,7 +90,7 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
 
 /**
  * Returns a warning if the joining datacenter already has data. The warning cannot list the objects that would be lost,
- * because only the server may open its store.
+ * because only the server process may open the store.
  */
 async function existingDataWarning(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')

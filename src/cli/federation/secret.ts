@@ -69,7 +69,7 @@ async function replicationTokenOf(context: CommandContext): Promise<string | und
   const file = context.flags.string(flag)
   if (file === undefined) return undefined
   const text = (await readText(file === '-' ? file : `@${file}`, context)).trim()
-  // Do not include the content in the message: even if malformed, it may be a secret.
+  // Do not include the file's content in the error message: even malformed content may be a secret.
   if (!/^\S+$/.test(text)) throw cliError('FLAG_VALUE', { flag, value: file, wanted: 'a file with one SecretID' })
   return text
 }
@@ -78,8 +78,8 @@ function write(path: string, text: string): void {
   try {
     const file = openSync(path, 'w', 0o600)
     try {
-      // Set the mode explicitly, because open() does not change the mode of an existing file. The secret has not been
-      // written yet, so it is never exposed.
+      // Set the mode explicitly, because open() does not change the mode of an existing file. The mode is set before
+      // the secret is written, so the secret is never exposed.
       if (fstatSync(file).isFile()) fchmodSync(file, 0o600)
       writeFileSync(file, text)
     } finally {

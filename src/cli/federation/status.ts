@@ -77,7 +77,7 @@ function replications({ Datacenters }: FederationStatus): string {
       String(Index),
       orNothing(LastSuccess),
       formatSeconds(LagSeconds),
-      // Hide an error that a later replication round has resolved.
+      // Hide the last replication error if a later replication round has resolved it.
       Running && LagSeconds === 0 ? EMPTY_CELL : orNothing(LastError),
     ]),
   )

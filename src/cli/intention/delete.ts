@@ -18,7 +18,7 @@ export const command: Command = {
     const { path, query } = intentionLocation(context)
     return withAgent(context, async (agent) => {
       // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
-      // agent would ignore the flag and delete the intention that applies to all source datacenters.
+      // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
       if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, context)
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')

@@ -70,7 +70,8 @@ export async function findIntention(agent: AgentApi, doing: string, named: Named
   if (found === null) throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not an intention', hint: '' })
   const asked = query['source-datacenter']
   if (asked === undefined || found.SourceDatacenter === asked) return found
-  // Consul and earlier Hanse releases ignore the parameter and return the intention for all source datacenters.
+  // Consul and earlier Hanse releases ignore the source datacenter parameter, and return the intention that applies to
+  // all source datacenters.
   const reason = 'the agent does not support intentions with a source datacenter'
   throw cliError('REQUEST_FAILED', { doing, reason, hint: 'upgrade the agent' })
 }

@@ -2,8 +2,8 @@
  * `hanse k8s pod-init`: the init container of an injected pod. Writes the Envoy bootstrap files and sets up traffic
  * redirection.
  *
- * Kubernetes may rerun it with the same volume: in the same network namespace if the container was killed, or in a new
- * namespace after a node restart.
+ * Kubernetes may rerun the init container with the same volume: in the same network namespace if the container was
+ * killed, or in a new namespace after a node restart.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
@@ -25,7 +25,7 @@ import { isRedirectedToProxy } from './pod-redirection.ts'
  * as long as the servers are starting or being replaced.
  */
 const RETRY = { minMs: 100, maxMs: 2_000 }
-/** The files contain ACL tokens, so only the owner and Envoy's group may read them. */
+/** Mode of the generated files. They contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
 /** Readiness and admin ports of the pod's first Envoy. Each further Envoy uses the next port. */
 const FIRST_READY_PORT = 20_600
@@ -168,7 +168,7 @@ function required({ flags }: CommandContext, name: string): string {
   return value
 }
 
-/** The token is empty when ACLs are disabled. */
+/** Adds an ACL token to the HTTP client options. The token is empty when ACLs are disabled. */
 const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
   token === '' ? http : { ...http, token }
 
@@ -211,9 +211,9 @@ function write(path: string, text: string): void {
 }
 
 /**
- * Checks whether an earlier run of this init container finished in this network namespace, that is, installed the
- * redirection rules. If so, the current run must not repeat any step: its requests would be redirected to Envoy, which
- * starts only after this container exits.
+ * Checks whether an earlier run of this init container has already installed the redirection rules in this network
+ * namespace. If so, the current run must not repeat any step, because the current run's requests would be redirected to
+ * Envoy, and Envoy starts only after this container exits.
  */
 async function isInitialized(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context
@@ -226,7 +226,8 @@ async function isInitialized(context: CommandContext, folder: string, address: s
     const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
     called.push({ host: url.hostname.replace(/^\[|\]$/g, ''), port })
   }
-  // Probe both the servers' address and the redirector's address, because the pod may exclude either from redirection.
+  // Probe both the Hanse servers' address and the redirector's address, because the pod may exclude either address from
+  // redirection.
   if (redirector !== undefined) called.push({ host: redirector, port: flags.number('redirector-port') ?? 0 })
   for (const each of called) if (await retryUntilSuccess(context, () => isRedirectedToProxy(each, signal))) return true
   return false
@@ -291,7 +292,7 @@ async function waitForProxies(
 ): Promise<readonly RegisteredProxy[]> {
   const [namespace = '', name = ''] = pod.split('/')
   const uid = flags.string('pod-uid')
-  // Match the UID too, to ignore stale registrations of an earlier pod with the same name.
+  // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
   const own = [
     'Kind == "connect-proxy"',
     `Meta["pod-name"] == "${name}"`,
@@ -301,8 +302,8 @@ async function waitForProxies(
   const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
   const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
   for await (const { Services } of answers) {
-    // Proxy ports are assigned in service order, and the sidecar containers expect their readiness and admin ports in
-    // the same order.
+    // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
+    // containers expect their readiness and admin ports in the same order.
     if (Services.length >= (flags.number('services') ?? 1)) return Services.toSorted((a, b) => a.Port - b.Port)
   }
   throw cliError('PROXY_UNKNOWN', { id: name, node })

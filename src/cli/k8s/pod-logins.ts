@@ -20,9 +20,12 @@ export interface PodLoginOptions {
   readonly method: string
   /** Pod metadata that the servers store with each ACL token. */
   readonly meta: Readonly<Record<string, string>>
-  /** Path of the token of the pod's own ServiceAccount. */
+  /** Path of the token file for the ServiceAccount that the pod runs as. */
   readonly file: string
-  /** Paths of other ServiceAccount tokens, by service name. Kubernetes creates each file once its Secret exists. */
+  /**
+   * Paths of the token files for other ServiceAccounts, by service name. Kubernetes creates each file once the
+   * corresponding Secret exists.
+   */
   readonly fileByService: ReadonlyMap<string, string>
   readonly client: HttpClientOptions
 }

@@ -11,7 +11,8 @@ import { OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 /**
- * Time allowed for the accept event. A redirected connection is already in the listen backlog when connect() completes.
+ * How long to wait for the listener to accept the probe connection. The wait is short, because a redirected connection
+ * is already in the listen backlog when connect() completes.
  */
 const ACCEPT_DELAY_MS = 100
 
@@ -22,7 +23,7 @@ const ACCEPT_DELAY_MS = 100
  * @throws if the connection fails, which leaves the result unknown
  */
 export async function isRedirectedToProxy(called: HostPort, signal: AbortSignal): Promise<boolean> {
-  // IPv4 is always redirected. IPv6 is redirected only if the pod opts in.
+  // Prefer an IPv4 address, because IPv4 is always redirected, whereas IPv6 is redirected only if the pod opts in.
   const addresses = await lookup(called.host, { all: true, order: 'ipv4first', hints: ADDRCONFIG })
   const { address: host = called.host, family } = addresses[0] ?? {}
   const outbound = { host: family === 6 ? '::1' : '127.0.0.1', port: OUTBOUND_PORT }
@@ -31,7 +32,7 @@ export async function isRedirectedToProxy(called: HostPort, signal: AbortSignal)
   try {
     await once(listener.listen(outbound), 'listening')
   } catch {
-    // The port is in use, so the proxy is running and forwards connections.
+    // The outbound port is in use, so the proxy is already running and forwards redirected connections.
     return false
   }
   const call = connect({ host, port: called.port }).on('error', () => call.destroy())

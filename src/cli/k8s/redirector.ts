@@ -1,6 +1,6 @@
 /**
  * `hanse k8s redirector`: a node agent that redirects pod traffic to sidecars, for clusters in which pods lack the
- * privileges to do so.
+ * privileges to install their own redirection rules.
  */
 import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors } from '#base'
 import { type Command, parseFlags } from '../command.ts'

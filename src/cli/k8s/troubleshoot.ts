@@ -1,5 +1,5 @@
 /**
- * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and why.
+ * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and explains the result.
  */
 import { CALL_DIAGNOSIS } from '#client'
 import type { Command } from '../command.ts'

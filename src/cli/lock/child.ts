@@ -1,6 +1,6 @@
 /**
- * The child process that `hanse lock` runs while it holds the lock, with or without a shell. The child gets its own
- * process group, so that its descendants are killed with it.
+ * The child process that `hanse lock` runs, with or without a shell, while holding the lock. The child gets a separate
+ * process group, so that killing the child also kills its descendants.
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
@@ -30,7 +30,8 @@ export class LockedChild {
   /** Never throws. If the child cannot be spawned, `ended` resolves with the error. */
   constructor({ words, shell, passStdin }: ChildOptions, io: CommandIo) {
     const [program = '', ...args] = shell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words
-    // With -pass-stdin, stay in this process group: a terminal sends input only to the foreground group.
+    // With -pass-stdin, the child stays in the parent's process group, because a terminal sends input only to the
+    // foreground group.
     this.#grouped = !passStdin
     const stdio: StdioOptions = [passStdin ? stdioFor(io.stdin) : 'ignore', stdioFor(io.stdout), stdioFor(io.stderr)]
     const env = { ...io.env, CONSUL_LOCK_HELD: 'true' }
@@ -72,7 +73,10 @@ export class LockedChild {
   }
 }
 
-/** A stream that has a file descriptor is inherited directly. Any other stream needs a pipe. */
+/**
+ * Returns the stdio option for the child. The child inherits a stream that has a file descriptor, and any other stream
+ * needs a pipe.
+ */
 function stdioFor(stream: Readable | Writable): 'pipe' | (Readable | Writable) {
   return 'fd' in stream && typeof stream.fd === 'number' ? stream : 'pipe'
 }

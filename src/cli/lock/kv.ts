@@ -9,7 +9,7 @@ import { kvEntriesResource, kvPath, wasApplied } from '../kv/entries.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '15s'
-/** Session TTL. If the command crashes, the lock is released after at most twice this time. */
+/** Session TTL. If `hanse lock` crashes, the lock is released after at most twice the TTL. */
 const TTL_MS = 15_000
 const CREATE_SESSION = { path: '/v1/session/create', kind: struct('Session', { ID: string }) } as const
 const NOT_FOUND = 404
@@ -32,7 +32,7 @@ export class LockKv {
     return (await this.#client.find(kvEntriesResource(key), { query: { recurse, consistent: true } })) ?? []
   }
 
-  /** Yields the current entries, and again after each change (blocking queries). */
+  /** Yields the current entries, then uses blocking queries to yield the entries again after each change. */
   async *watch({ key, recurse }: WatchedKeys, signal: AbortSignal): AsyncGenerator<readonly DirEntry[]> {
     const ask: SendQuery = (path, query) => this.#client.getAllowingNotFound(path, { query, signal })
     const question = kvEntriesResource(key)
@@ -89,7 +89,7 @@ export class LockSession {
       if (status === 200) this.#renewedAtMs = systemClock.nowMs()
       else if (status === NOT_FOUND) this.#expired.abort(new Error('the session has expired'))
     } catch {
-      // Retry at the next interval, until the TTL has passed.
+      // Retry the session renewal at the next interval, until the TTL has passed.
     }
     if (systemClock.nowMs() - this.#renewedAtMs > TTL_MS)
       this.#expired.abort(new Error('the session could not be renewed'))
@@ -102,7 +102,8 @@ export class LockSession {
 }
 
 /**
- * Delay before retrying a lock that looked free but was not granted, because of its lock-delay or a faster contender.
+ * Delay before the next attempt to acquire a lock that looked free but was not granted, either because a lock-delay
+ * applied or because another client was faster.
  */
 const ACQUIRE_RETRY_MS = 1_000
 /** Delay between polls while the agent returns errors. Consul's CLI also uses one second. */
@@ -117,7 +118,7 @@ export function waitBeforeRetry(signal: AbortSignal): Promise<void> {
  * Waits until a held lock is lost.
  *
  * @param retries - number of consecutive agent errors to tolerate
- * @returns the reason
+ * @returns the reason why the lock was lost
  */
 export async function watchUntilLost(
   kv: LockKv,

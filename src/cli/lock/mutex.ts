@@ -10,11 +10,11 @@ import { type LockKv, type WatchedKeys, waitBeforeRetry, watchUntilLost } from '
 
 const LOCK_FLAGS = 0x2ddccbc058a50c18n
 
-/** The mutex or semaphore slot that is held while the child runs. */
+/** The mutex or semaphore slot that is held while the child process runs. */
 export interface HeldLock {
   /** Resolves once the lock is acquired. @throws the signal's reason; LOCK_CONFLICT */
   acquire(signal: AbortSignal): Promise<void>
-  /** Resolves with the reason once the lock is lost. */
+  /** Resolves once the lock is lost, with the reason for the loss. */
   lost(options: { readonly retries: number; readonly signal: AbortSignal }): Promise<string>
   /** Releases the lock and deletes its keys if they are no longer used. */
   release(): Promise<void>

@@ -13,8 +13,8 @@ const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
 export const MAX_HOLDERS = 1024
 
 /**
- * Check-and-set attempts to release a slot under contention. If all fail, the slot is freed when the session is
- * destroyed.
+ * Maximum number of check-and-set attempts to release a slot under contention. If all attempts fail, the slot is freed
+ * when the session is destroyed.
  */
 const MAX_RELEASE_TRIES = 32
 
@@ -34,7 +34,7 @@ function parseSlots(entry: DirEntry): Slots {
   const json: unknown = JSON.parse(entry.Value?.toString('utf8') ?? 'null')
   const { Limit, Holders } = { Limit: undefined, Holders: undefined, ...Object(json) }
   if (typeof Limit !== 'number') throw new Error('the semaphore entry has no limit')
-  // Consul's clients write a map from session ID to true. Older documentation shows a list.
+  // Consul's clients write `Holders` as a map from session ID to true. Older documentation shows `Holders` as a list.
   const named: unknown[] = Array.isArray(Holders) ? Holders : Object.keys(Object(Holders))
   return { Limit, Holders: named.filter((each) => typeof each === 'string') }
 }

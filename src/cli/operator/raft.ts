@@ -83,7 +83,7 @@ export const transferLeader: Command = {
         await agent.send(TRANSFER_ERROR_PREFIX, 'POST', '/v1/operator/raft/transfer-leader', { query })
       } catch (error) {
         if (!cliError.is(error, 'REQUEST_FAILED')) throw error
-        // Matches Consul's message, which has no colon here.
+        // Matches Consul's message, which has no colon before the underlying error.
         const reason = `Failed to transfer leadership ${messageOf(error.cause)}`
         throw cliError('REQUEST_FAILED', { doing: TRANSFER_ERROR_PREFIX, reason, hint: error.hint ?? '' }, error)
       }

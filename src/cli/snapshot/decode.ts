@@ -23,7 +23,7 @@ export const command: Command = {
   async run({ args, stdout, signal, warn }) {
     const [path = ''] = args
     const meta = await verifySnapshotFile(path)
-    // Imported lazily: this is server code that other commands do not need.
+    // Imported lazily, because the state module is server code that other commands do not need.
     const { RecordJson } = await import('#state')
     const json = new RecordJson()
     let unread = 0

@@ -1,7 +1,8 @@
 /**
  * `hanse snapshot restore`: replaces all state of a datacenter with a snapshot file.
  *
- * The file is verified locally first, so that an invalid file is never uploaded. The server verifies it again.
+ * The file is verified locally first, so that an invalid file is never uploaded. The server then verifies the file
+ * again.
  */
 import { createReadStream } from 'node:fs'
 import { withAgent } from '../agent-api.ts'

@@ -48,8 +48,8 @@ export const command: Command = {
 }
 
 /**
- * Adds the selected details of the agent to a file name: "backup.snap" → "backup-1.21.0-dc1-s1-leader.snap". @throws
- * FLAG_VALUE
+ * Adds the agent details selected by `parts` (such as version, datacenter and node) to a file name: "backup.snap" →
+ * "backup-1.21.0-dc1-s1-leader.snap". @throws FLAG_VALUE
  */
 async function fileNameWithAgentInfo(agent: AgentApi, name: string, parts: string): Promise<string> {
   const self = await agent.get(ERROR_PREFIX, AGENT_SELF)

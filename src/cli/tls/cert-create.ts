@@ -1,8 +1,8 @@
 /**
  * `hanse tls cert create`: creates a certificate for a server, a client agent or the CLI, signed by the CA.
  *
- * A server certificate includes the name `server.<datacenter>.<domain>`, which servers verify when they connect to each
- * other.
+ * A server certificate includes the DNS SAN `server.<datacenter>.<domain>`, which servers verify when they connect to
+ * each other.
  *
  * Source: docs/protocol/rpc.md §2.
  */
@@ -60,7 +60,10 @@ export interface CertificateOwner {
   readonly node: string | undefined
 }
 
-/** Returns the names, validity and key usage of a certificate. A CLI certificate has no extended key usage. */
+/**
+ * Returns the common name, SANs, validity period and key usage of a certificate. A CLI certificate has no extended key
+ * usage.
+ */
 export function certificateContents(
   { kind, datacenter, node }: CertificateOwner,
   flags: Flags,

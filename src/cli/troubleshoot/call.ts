@@ -18,7 +18,7 @@ type Hop = CallDiagnosis['Hops'][number]
 /** Maps a diagnosis to the command's exit status. */
 export const diagnosisStatus = ({ Verdict }: CallDiagnosis): number => STATUS[Verdict] ?? 2
 
-/** A working hop gets one line. Any other hop is followed by its suggested fix. */
+/** Formats one hop of the diagnosis. A working hop gets one line. Any other hop is followed by its suggested fix. */
 function hopLines({ State, Text, Hint, Command }: Hop): readonly string[] {
   const line = `  ${MARKS[State] ?? '?'} ${Text}`
   if (State === 'works') return [line]

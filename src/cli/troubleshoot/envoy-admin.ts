@@ -144,14 +144,16 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
   })
 }
 
-/** Returns the clusters that a piece of configuration routes to, directly or through RDS route configurations. */
+/**
+ * Returns the clusters that a part of the Envoy configuration routes to, directly or through RDS route configurations.
+ */
 function clustersIn(part: unknown, routes: ReadonlyMap<string, unknown>): readonly string[] {
   const named = valuesOf(part, 'route_config_name').flatMap((name) => clustersIn(routes.get(name), new Map()))
   const weighted = membersOf(part, 'weighted_clusters').flatMap((each) => valuesOf(each, 'name'))
   return [...new Set([...valuesOf(part, 'cluster'), ...weighted, ...named])]
 }
 
-/** Returns all string values of a key, at any depth. */
+/** Returns every string stored under `key` in a JSON value, at any depth. */
 function valuesOf(part: unknown, key: string): readonly string[] {
   return membersOf(part, key).filter((value) => typeof value === 'string')
 }

@@ -1,16 +1,16 @@
 /**
  * The inputs and output effects of a pool's I/O-free core. They are plain values, so that both real sockets and
- * simulations can drive it.
+ * simulations can drive the core.
  */
 import type { LogFields, LogLevel } from '#base'
 import type { Member, MemberEvent, MismatchEvent, QueryEvent, UserEvent } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
 import type { StreamMessage, StreamProblem } from '../wire/stream.ts'
 
-/** A message's destination. Mesh gateways route by the name, which may be unknown (""). */
+/** A message's destination. Mesh gateways route by the node name, which is "" if unknown. */
 export interface Destination {
   readonly name: string
-  /** IP address; "" when only the name is known. */
+  /** IP address; "" when only the node name is known. */
   readonly address: string
   readonly port: number
 }
@@ -43,18 +43,21 @@ export type Input =
       readonly problem?: StreamProblem
     }
 
-/** An event emitted by the core. A query has an ID for responding to it. */
+/** An event emitted by the core. A query event includes the ID that is needed to respond to the query. */
 export type CoreEvent =
   | MemberEvent
   | UserEvent
-  /** Respond with PoolCore.respond(). */
+  /** A query event. To respond, pass its `id` to PoolCore.respond(). */
   | (QueryEvent & { readonly id: number })
   | MismatchEvent
 
 /** An action that the driver must perform after a step of the core. */
 export type Effect =
   | { readonly kind: 'send'; readonly to: Destination; readonly bytes: Buffer }
-  /** Open a stream, write `bytes`, read one message; report `answered` or `failed`. */
+  /**
+   * Open a stream, write `bytes` and read one message. Then report the result to the core as an `answered` or `failed`
+   * input.
+   */
   | {
       readonly kind: 'exchange'
       readonly exchange: number
@@ -62,7 +65,10 @@ export type Effect =
       readonly bytes: Buffer
       readonly timeoutMs: number
     }
-  /** Write the response to an inbound stream (nothing if undefined) and close it. */
+  /**
+   * Write `bytes` as the response to an inbound stream, then close the stream. If `bytes` is undefined, only close the
+   * stream.
+   */
   | { readonly kind: 'answer'; readonly stream: number; readonly bytes: Buffer | undefined }
   | { readonly kind: 'members'; readonly changed: readonly Member[]; readonly removed: readonly string[] }
   | { readonly kind: 'coordinate'; readonly node: string; readonly coordinate: Coordinate }

@@ -14,7 +14,7 @@ export interface ExchangeResult {
   readonly problem?: StreamProblem
 }
 
-/** Maximum number of concurrent streams; further ones fail immediately. */
+/** Maximum number of concurrent outbound exchanges. Further exchanges fail immediately. */
 export const MAX_EXCHANGES = 256
 
 /** Starts stream exchanges as effects, and calls back when the driver reports their result. */

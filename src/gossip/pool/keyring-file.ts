@@ -2,7 +2,7 @@
  * Persists a pool's keyring in a file that only its owner can read.
  *
  * Once the file exists, it takes precedence over the configured key, because keys are rotated through gossip. The
- * configured key only seeds the keyring.
+ * configured key is used only to create the initial keyring.
  *
  * Source: docs/protocol/gossip.md §12.
  */
@@ -33,7 +33,8 @@ export async function storedKeyringLacksKey(dataDir: string, keyBase64: string):
 }
 
 /**
- * Loads the keyring from the file, or else creates it from the configured keys and saves it.
+ * Loads the keyring from the file. If the file does not exist, creates the keyring from the configured keys and saves
+ * it.
  *
  * @param path - undefined disables persistence
  * @returns undefined if there are no keys, so the pool is not encrypted

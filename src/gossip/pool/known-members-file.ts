@@ -14,7 +14,7 @@ import { KnownMembers } from './known-members.ts'
 const FLUSH_AFTER_MS = 500
 const MIN_COMPACT_BYTES = 128 * 1024
 const BYTES_PER_NODE = 128
-/** Larger files are ignored. Files written by Hanse stay far below this size. */
+/** Maximum size of a members file; a larger file is ignored. Files written by Hanse stay far below this size. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024
 
 /** One pool's members file, and the state loaded from it at startup. */
@@ -55,7 +55,7 @@ export class KnownMembersFile {
   }
 
   record(line: string): void {
-    // A line break in a node name could inject lines.
+    // Replace line breaks, because a line break in a node name could inject lines into the file.
     const clean = line.replaceAll(/[\r\n]/g, ' ')
     this.state.apply(clean)
     this.#pending.push(clean)

@@ -11,18 +11,18 @@ import { formatHostPort } from '#base'
 /** Maximum number of members stored. */
 export const MAX_KNOWN_MEMBERS = 50_000
 
-/** The line for a live member, with the address to rejoin it at. */
+/** Formats the snapshot line for a live member, with the address through which this node can rejoin the pool. */
 export const aliveLine = (name: string, address: string, port: number): string =>
   `alive: ${name} ${formatHostPort(address, port)}`
-/** The line for a member that left or failed. */
+/** Formats the snapshot line for a member that left or failed. */
 export const notAliveLine = (name: string): string => `not-alive: ${name}`
-/** The line for the latest time of one of Serf's three Lamport clocks. */
+/** Formats the snapshot line that records the latest time of one of Serf's three Lamport clocks. */
 export const clockLine = (kind: 'clock' | 'event-clock' | 'query-clock', time: number): string => `${kind}: ${time}`
 export const LEAVE_MARKER = 'leave'
 
 /** The state that results from replaying the file. */
 export class KnownMembers {
-  /** Name → "ip:port". */
+  /** The live members: node name → "ip:port". */
   readonly alive = new Map<string, string>()
   clock = 0
   eventClock = 0
@@ -33,7 +33,9 @@ export class KnownMembers {
     this.#rejoinAfterLeave = options.rejoinAfterLeave
   }
 
-  /** Applies one line. Invalid lines are skipped, since a crash may have truncated the last one. */
+  /**
+   * Applies one line of the snapshot. Invalid lines are skipped, since a crash may have truncated the file's last line.
+   */
   apply(line: string): void {
     if (line === LEAVE_MARKER) {
       if (!this.#rejoinAfterLeave) this.#clear()
@@ -74,7 +76,7 @@ export class KnownMembers {
     this.queryClock = 0
   }
 
-  /** The shortest text that replays to this state. */
+  /** Returns the compacted snapshot: the fewest lines that reproduce the current state when replayed. */
   compact(): string {
     const lines = [...this.alive].map(([name, address]) => `alive: ${name} ${address}`)
     lines.push(clockLine('clock', this.clock), clockLine('event-clock', this.eventClock))

@@ -10,8 +10,8 @@ export const MISMATCH_INTERVAL_MS = 60_000
 /** Maximum number of mismatches tracked. The oldest is evicted, and may then be reported again. */
 export const MAX_MISMATCHES = 1000
 /**
- * Number of times that another node must claim this node's name, although this node refutes each claim, before a name
- * conflict is reported. Fewer claims may be only stale gossip.
+ * A name conflict is reported once another node has claimed this node's name this many times, even though this node
+ * refuted each claim. Fewer claims may be only stale gossip.
  */
 const NAME_CONFLICT_THRESHOLD = 3
 

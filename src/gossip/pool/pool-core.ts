@@ -32,7 +32,7 @@ export interface PoolCoreOptions extends SerfOptions {
   readonly tags: Readonly<Record<string, string>>
 }
 
-/** The protocol logic of one pool: SWIM, Serf and this node's requests. */
+/** The protocol logic of one pool: SWIM, Serf, and local requests such as join, leave and queries. */
 export class PoolCore {
   readonly #runtime: CoreRuntime
   readonly #serf: Serf
@@ -151,7 +151,7 @@ export class PoolCore {
     this.#serf.mismatches.report({ kind, node: node || undefined, address, detail: ENCRYPTION_MISMATCH_MESSAGES[kind] })
   }
 
-  // Requests.
+  // Local requests: join, leave, events, queries and keyring operations.
 
   /**
    * Runs a push/pull with each address in turn, then broadcasts a join intent. The broadcast is skipped if this node
@@ -224,7 +224,10 @@ export class PoolCore {
     if (alone) afterIntent()
   }
 
-  /** Runs `task` once, in its own step: when the returned function is called, or after `ms`. */
+  /**
+   * Runs `task` exactly once, in a separate step of the core. The task runs when the returned function is called or
+   * after `ms`, whichever comes first.
+   */
   #once(ms: number, task: () => void): () => void {
     let done = false
     const run = () => {
@@ -320,7 +323,7 @@ export class PoolCore {
 
   #recordClocksSoon(): void {
     const { clock, eventClock, queryClock } = this.#serf.context
-    // The clocks are monotonic, so their sum changes whenever any of them does.
+    // The Lamport clocks only increase, so their sum changes whenever any clock changes.
     const sum = clock.time + eventClock.time + queryClock.time
     if (sum === this.#clockSum) return
     this.#clockSum = sum

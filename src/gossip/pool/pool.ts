@@ -1,6 +1,6 @@
 /**
- * The driver of one gossip pool: feeds sockets, time, randomness and files into the core, and executes its effects.
- * Runs in the gossip thread.
+ * The driver of one gossip pool: feeds sockets, time, randomness and files into `PoolCore`, and executes the effects
+ * that the core returns. Runs in the gossip thread.
  *
  * All protocol logic is in the core.
  */
@@ -34,7 +34,8 @@ import type { Transport } from './transport.ts'
  */
 export const MAX_INCOMING_STREAMS = 128
 /**
- * Maximum number of bytes buffered for incomplete inbound messages. When it is exceeded, the largest stream is closed.
+ * Maximum number of bytes buffered for incomplete inbound messages. When the limit is exceeded, the stream with the
+ * most buffered bytes is closed.
  */
 export const MAX_INCOMING_BYTES = 64 * 1024 * 1024
 
@@ -106,7 +107,7 @@ export class Pool {
 
   /**
    * Executes the core's effects. An exception does not end the gossip thread, so the next tick must be scheduled even
-   * after one.
+   * after an exception.
    */
   #run(work: (nowMs: number) => readonly Effect[]): void {
     try {
@@ -230,7 +231,8 @@ export class Pool {
     const stream = this.#streams.get(id)
     if (!stream) return
     stream.on('error', () => {})
-    // Continue reading, to detect the peer's close, and because the peer may write everything before it reads.
+    // Continue reading from the stream, to detect when the peer closes it. The peer may also finish writing its whole
+    // message before it reads the response.
     let leftBytes = MAX_DRAIN_BYTES
     stream.on('data', (chunk: Buffer) => {
       leftBytes -= chunk.length
@@ -308,8 +310,8 @@ export class Pool {
   }
 
   /**
-   * Rejoins through previously known members until one responds. Several are tried concurrently, since some may time
-   * out.
+   * Rejoins the pool by trying previously known members until a member responds. Several members are tried
+   * concurrently, since some attempts may time out.
    */
   async rejoin(alive: ReadonlyMap<string, string>): Promise<void> {
     const left = alive.entries()

@@ -1,5 +1,5 @@
 /**
- * The environment of a step of a pool's core: the current time, randomness, timers, and the outbox for effects.
+ * The environment in which `PoolCore` runs each step: the current time, randomness, timers, and the outbox for effects.
  */
 import { type Deadline, Deadlines, type LogFields, type LogLevel, type Random } from '#base'
 import type { Effect } from './effects.ts'

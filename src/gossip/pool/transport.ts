@@ -23,7 +23,7 @@ export interface TransportOptions {
   readonly pool: string
   readonly bindAddress: string
   readonly bindPort: number
-  /** The networks from which traffic is accepted; all if absent. */
+  /** The networks from which traffic is accepted. If absent, all traffic is accepted. */
   readonly allowed?: InNetworks | undefined
 }
 
@@ -38,7 +38,8 @@ export class Transport {
     this.#udp = udp
     this.#tcp = tcp
     this.port = udp.address().port
-    // ECONNREFUSED from an earlier send surfaces here. The probe handles it as a missing ack.
+    // An ECONNREFUSED caused by an earlier send is emitted as a socket error. Ignore the error, because the failure
+    // detector already notices the missing ack.
     udp.on('error', () => {})
     udp.on('message', (bytes, from) => {
       if (allowed?.(from.address) !== false) handlers.datagram(bytes, withoutMapping(from.address), from.port)

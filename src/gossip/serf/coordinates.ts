@@ -1,8 +1,8 @@
 /**
  * Vivaldi network coordinates, whose distances estimate round-trip times between nodes.
  *
- * Every probe ack carries the peer's coordinate, which adjusts the local one together with the measured RTT. No I/O:
- * times and randomness are passed in. All times here are in seconds, as on the wire.
+ * Every probe ack carries the peer's coordinate. That coordinate and the measured RTT are used to adjust this node's
+ * coordinate. No I/O: times and randomness are passed in. All times here are in seconds, as on the wire.
  *
  * Source: Dabek et al., "Vivaldi"; Ledlie et al., "Network coordinates in the wild"; docs/protocol/gossip.md §13.
  */
@@ -57,7 +57,10 @@ export function coordinateDistanceS(a: Coordinate, b: Coordinate): number {
   return adjusted > 0 ? adjusted : raw
 }
 
-/** The unit vector from `b` to `a` and their distance; a random direction if they coincide. */
+/**
+ * Returns the unit vector from `b` to `a`, and the distance between the two points. If the points coincide, the
+ * direction is random.
+ */
 function unitVector(a: readonly number[], b: readonly number[], random: Random): { unit: number[]; apart: number } {
   const direct = difference(a, b)
   const apart = magnitude(direct)

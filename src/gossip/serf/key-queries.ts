@@ -47,7 +47,7 @@ function listResponse(keyring: Keyring | undefined, fits: (response: Buffer) => 
 /**
  * Applies a key query to the keyring and returns the encoded response.
  *
- * @param onChange - called when the keyring has changed, so that it can be saved
+ * @param onChange - called when the keyring has changed, so that the keyring can be saved
  */
 export function handleKeyQuery(
   operation: KeyOperation,

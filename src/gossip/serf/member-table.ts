@@ -40,7 +40,10 @@ export const MAX_BUFFERED_INTENTS = 4096
  * takes.
  */
 export const MAX_LEAVING_MS = 30_000
-/** Tag with a Go duration that overrides how long this member may be gone before it is reaped. */
+/**
+ * The member tag that overrides the reconnect timeout: how long the member may be gone before it is reaped. The value
+ * is a Go duration.
+ */
 const RECONNECT_TIMEOUT_TAG = 'rc_tm'
 
 export class MemberTable {
@@ -48,7 +51,7 @@ export class MemberTable {
   readonly #members = new Map<string, SerfMember>()
   /** Index of left and failed members, so that periodic tasks do not scan all members. */
   readonly #gone = new Set<SerfMember>()
-  /** Maps a lower-case node ID to the member that last advertised it. */
+  /** Maps a lower-case node ID to the name of the member that last advertised that ID. */
   readonly #byId = new Map<string, string>()
   readonly #intents = new Map<string, BufferedIntent>()
   readonly #changed = new Set<string>()
@@ -174,7 +177,8 @@ export class MemberTable {
   }
 
   /**
-   * Handles a probe ack. If the member has had status `leaving` for longer than a leave takes, resets it to `alive`.
+   * Handles a probe ack. If the member has had status `leaving` for longer than a leave takes, resets the status to
+   * `alive`.
    *
    * Such a member sent its leave intent before a restart, and the intent arrived late. If the member's new join intent
    * has no higher Lamport time than that leave intent, no message would ever correct the status.
@@ -276,7 +280,10 @@ export class MemberTable {
     swim.sender.sendToAll(frameUserMessage(message))
   }
 
-  /** Removes members that have been gone longer than their timeout, and expired buffered intents. */
+  /**
+   * Removes members that have been `left` or `failed` for longer than their timeout. Also removes buffered intents that
+   * have expired.
+   */
   reap(): void {
     const { runtime, timing, name } = this.#context
     for (const member of this.#gone) {

@@ -10,7 +10,7 @@ import type { MismatchKind, PoolName } from '../api.ts'
 
 export interface CheckedNode {
   readonly name: string
-  /** "ip:port" */
+  /** The node's gossip address, as "ip:port". */
   readonly address: string
   readonly tags: Readonly<Record<string, string>>
 }
@@ -27,11 +27,11 @@ export interface PoolIdentity {
   readonly localName: string
   readonly datacenter: string
   readonly nodeId: string
-  /** The trusted CAs in tag format; undefined accepts any. */
+  /** This node's trusted CAs, in the format of `TRUSTED_CAS_TAG`. If undefined, members with any CA are accepted. */
   readonly authorities?: string | undefined
 }
 
-/** Tag with the comma-separated key hashes of a server's trusted CAs. Consul ignores it. */
+/** The member tag that lists the key hashes of a server's trusted CAs, separated by commas. Consul ignores this tag. */
 export const TRUSTED_CAS_TAG = 'ca'
 
 const INTEGER = /^[+-]?\d+$/
@@ -48,7 +48,7 @@ export function isServer(tags: Readonly<Record<string, string>>): boolean {
   return grpcPorts.length === 0 || grpcPorts.some((tag) => Number(tags[tag]) > 0)
 }
 
-/** Whether two CA tags have a CA in common. An absent tag matches all. */
+/** Whether two `TRUSTED_CAS_TAG` values have a CA in common. Always true if either tag is absent. */
 function shareCa(a: string | undefined, b: string | undefined): boolean {
   if (a === undefined || b === undefined) return true
   const known = new Set(a.split(','))
@@ -61,7 +61,7 @@ const sameId = (a: string | undefined, b: string | undefined): boolean =>
 /**
  * Returns the first reason to reject these nodes from the pool, if any.
  *
- * @param known - finds a member with a different name that already has this node ID
+ * @param known - looks up whether a member with a different name already has a given node ID
  */
 export function findMergeRejection(
   us: PoolIdentity,

@@ -33,7 +33,7 @@ export const MAX_QUERY_RESPONSE_BYTES = 1024
 export const QUERY_BUFFER_SLOTS = 512
 /** Maximum number of queries remembered per Lamport time. */
 export const MAX_QUERIES_PER_SLOT = 256
-/** Maximum number of pending queries, in each direction. */
+/** Maximum number of pending queries. The limit applies separately to sent and received queries. */
 export const MAX_OPEN_QUERIES = 1024
 export const MAX_RELAY_FACTOR = 5
 const QUERY_TIMEOUT_MULT = 16
@@ -243,7 +243,7 @@ export class Queries {
     if (address !== undefined) this.#sendUser({ name: header.DestName, address, port: header.DestAddr.Port }, inner)
   }
 
-  /** Handles a response to a local query. */
+  /** Handles a response to a query that this node sent. */
   response(message: SerfQueryResponse): void {
     const pending = this.#pending.get(`${message.LTime}/${message.ID}`)
     if (!pending) return
@@ -251,7 +251,8 @@ export class Queries {
     else if (!pending.responses.has(message.From)) {
       pending.responses.set(message.From, Buffer.from(message.Payload ?? NO_BYTES))
     }
-    // Finish in a later step, because the local response arrives while the query is still being sent.
+    // Finish the query in a later step, because this node's response to its own query arrives while the query is still
+    // being sent.
     if (pending.responses.size >= pending.enough) this.#context.runtime.after(0, pending.finish)
   }
 }

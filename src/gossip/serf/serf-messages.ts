@@ -39,9 +39,9 @@ export const SERF_MESSAGE = {
   relay: 9,
 } as const
 
-/** A leave intent, from the node itself or from a force-leave. With `Prune` the node is reaped immediately. */
+/** A leave intent, sent by the leaving node or by a force-leave. With `Prune` the node is reaped immediately. */
 export const SerfLeave = struct('messageLeave', { LTime: uint, Node: string, Prune: bool })
-/** A join intent, which overrides an older leave. */
+/** A join intent, which overrides an older leave intent. */
 export const SerfJoin = struct('messageJoin', { LTime: uint, Node: string })
 /** A user event. `CC` allows coalescing events with the same name. */
 export const SerfUserEvent = struct('messageUserEvent', { LTime: uint, Name: string, Payload: bytes, CC: bool })
@@ -149,7 +149,10 @@ export function decodeTags(meta: Buffer): Readonly<Record<string, string>> {
 
 const tagsByMeta = new WeakMap<Buffer, Readonly<Record<string, string>>>()
 
-/** Memoized decodeTags(), since every message about a node repeats its meta. Equal meta gives the same object. */
+/**
+ * Memoized decodeTags(), since every message about a node repeats the node's `Meta` bytes. Equal bytes return the same
+ * object.
+ */
 export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
   const known = tagsByMeta.get(meta)
   if (known) return known
@@ -173,7 +176,10 @@ export function encodeAckPayload(coordinate: Coordinate): Buffer {
   return encodeSerf(PING_VERSION, WireCoordinate, coordinate)
 }
 
-/** Decodes the coordinate in an ack payload; undefined if it is missing or has another version. */
+/**
+ * Decodes the coordinate in an ack payload. Returns undefined if the coordinate is missing or the payload has an
+ * unsupported version.
+ */
 export function decodeAckPayload(payload: Buffer): Coordinate | undefined {
   if (payload[0] !== PING_VERSION) return undefined
   const coordinate = decode(WireCoordinate, payload.subarray(1))
@@ -193,10 +199,16 @@ export function tagFilter(tag: string, expression: string): Buffer {
   return encodeSerf(FILTER_TAG, TagFilter, { Tag: tag, Expr: expression })
 }
 
-/** Step budget for all regular expressions of one query, about two milliseconds. */
+/**
+ * Maximum number of matching steps for all regular expressions of one query. This many steps take about two
+ * milliseconds.
+ */
 const MAX_FILTER_STEPS = 100_000
 
-/** Whether a query's filters match a node. Unknown filters, and those that exceed the step budget, do not match. */
+/**
+ * Whether a query's filters match a node. A filter does not match if its type is unknown or if it exceeds
+ * `MAX_FILTER_STEPS`.
+ */
 export function filtersMatch(
   filters: readonly (Buffer | null)[],
   node: { readonly name: string; readonly tags: Readonly<Record<string, string>> },

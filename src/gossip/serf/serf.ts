@@ -45,9 +45,12 @@ const LEFT_STATE = 3
 
 export interface SerfOptions extends SwimOptions {
   readonly identity: PoolIdentity
-  /** False for members in other datacenters that are only reachable through gateways. */
+  /**
+   * Whether a member can be pinged over TCP. Returns false for members in other datacenters that are reachable only
+   * through mesh gateways.
+   */
   readonly streamPingAllowed: (name: string) => boolean
-  /** The networks that members may be in; all if absent. */
+  /** The networks that members' addresses must be in. If absent, all addresses are allowed. */
   readonly allowed?: InNetworks | undefined
 }
 
@@ -154,8 +157,8 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Reports a name conflict only if the claims repeat. After a restart, stale gossip may claim this node's name
-   * briefly, whereas a conflicting node continues to claim it.
+   * Reports a conflict over this node's name only if the claims to the name repeat. After a restart, stale gossip may
+   * claim this node's name briefly, whereas a conflicting node continues to claim the name.
    */
   #checkOwnName(node: CheckedNode, incarnation: number): void {
     const me = this.swim.membership.local
@@ -166,11 +169,11 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Whether a claim from a new address comes from the same node after a restart, which is decided by the node ID.
-   * Consul instead waits until the old address has been dead for 30 s.
+   * Whether a claim from a new address comes from the same node after a restart. Hanse decides this by comparing node
+   * IDs. Consul instead waits until the old address has been dead for 30 s.
    *
-   * A node that repeatedly claims this node's name counts as a different node even if it has the same ID. That happens
-   * when a data directory is copied.
+   * A node that repeatedly claims this node's name counts as a different node even if it has the same ID. Two nodes
+   * have the same ID when a data directory is copied.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
     const id = tagsOf(existing.meta)['id']
@@ -183,7 +186,7 @@ export class Serf implements SwimDelegate {
     this.#reportName(checkedNode(claim.name, claim.address, claim.port, claim.meta), formatHostPort(address, port))
   }
 
-  /** @param holder - "ip:port" of the node that retains the name; undefined for this node */
+  /** @param holder - "ip:port" of the node that keeps the contested name; undefined if this node keeps it */
   #reportName(node: CheckedNode, holder?: string): void {
     const wan = this.context.pool === 'wan'
     const outcome = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
@@ -260,9 +263,9 @@ export class Serf implements SwimDelegate {
     if (state.QueryLTime > 0) queryClock.witness(state.QueryLTime - 1)
     const left = new Set(state.LeftMembers ?? [])
     const times = state.StatusLTimes ?? {}
-    // The peer's list of left members is used only to move failed members to `left`. The status of live members is left
-    // to SWIM, because the list may predate their rejoin, whatever its Lamport times are. If the list names this node,
-    // the entry is processed so that this node refutes it.
+    // The peer's list of left members is used only to move failed members to `left`. The status of live members is
+    // determined by SWIM alone, because the list may predate a member's rejoin, regardless of the Lamport times in the
+    // list. If the list names this node, the entry is processed so that this node refutes the leave.
     for (const Node of left) {
       if (Node !== this.context.name && this.members.statusOf(Node) !== 'failed') continue
       this.members.leaveIntent({ LTime: (times[Node] ?? 0) + 1, Node, Prune: false })

@@ -13,7 +13,7 @@ import { encodeSerf, SERF_MESSAGE, type SerfPushPull, SerfUserEvent } from './se
 export const EVENT_BUFFER_SLOTS = 512
 /** Maximum combined size of an event's name and payload. */
 export const MAX_USER_EVENT_BYTES = 512
-/** Maximum number of events per Lamport time; only a flood from a broken peer reaches it. */
+/** Maximum number of events per Lamport time. Only a flood from a broken peer reaches this limit. */
 export const MAX_EVENTS_PER_SLOT = 256
 /** Maximum size of an event accepted from other nodes. */
 const MAX_FOREIGN_EVENT_BYTES = 9 * 1024
@@ -26,7 +26,7 @@ interface Slot {
 const NO_BYTES = Buffer.alloc(0)
 
 export class UserEvents {
-  /** Older events are not delivered. */
+  /** Events with a Lamport time below this value are not delivered. */
   minTime = 0
   readonly #context: SerfContext
   readonly #slots: (Slot | undefined)[] = Array<Slot | undefined>(EVENT_BUFFER_SLOTS).fill(undefined)

@@ -1,5 +1,5 @@
 /**
- * Local health awareness: a node that appears to be slow itself scales up its probe timeouts.
+ * Local health awareness: a node lengthens its probe timeouts when the node itself appears to be slow.
  *
  * Source: Lifeguard, LHA-Probe (arXiv:1707.00788).
  */

@@ -10,7 +10,7 @@
 
 export interface Broadcast {
   readonly message: Buffer
-  /** A newer broadcast with the same name invalidates this one. */
+  /** Queuing a newer broadcast with the same name invalidates this broadcast. */
   readonly name?: string
   /** Called once, when the broadcast reaches its transmit limit or is dropped. */
   readonly onDone?: () => void
@@ -25,7 +25,10 @@ interface Queued extends Broadcast {
 export const MAX_QUEUED_BROADCASTS = 16_384
 
 export class BroadcastQueue {
-  /** Indexed by transmit count. Each list is sorted by length and then by age, newest last. */
+  /**
+   * The queued broadcasts, in one list per transmit count. Each list is sorted by message length and then by age,
+   * newest last.
+   */
   readonly #lists: Queued[][] = []
   readonly #named = new Map<string, Queued>()
   readonly #onAdded: () => void

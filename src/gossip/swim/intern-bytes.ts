@@ -1,11 +1,14 @@
 /**
  * Interns the meta and version bytes stored in the member tables: equal bytes share one separately allocated copy.
  *
- * A slice of a packet would pin the whole packet, and a small pooled copy would pin its pool slab. Either would retain
- * several kilobytes per member.
+ * A slice of a packet would keep the whole packet in memory, and a small copy from Node's Buffer pool would keep a
+ * whole pool slab in memory. Either would retain several kilobytes per member.
  */
 
-/** Maximum number of interned values. When it is reached the table is cleared, so equal bytes may be stored twice. */
+/**
+ * Maximum number of interned values. When the limit is reached, the intern table is cleared, so equal bytes may be
+ * stored twice.
+ */
 const MAX_INTERNED_VALUES = 16_384
 /**
  * The maximum size of valid tags. Longer values are not interned, because the table must not retain oversized data from

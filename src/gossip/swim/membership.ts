@@ -130,7 +130,7 @@ export class Membership {
     return node
   }
 
-  /** Whether the node's name may be reclaimed from another address. */
+  /** Whether a node at a different address may take over this node record's name. */
   #mayMove(node: NodeRecord): boolean {
     const { timing, runtime } = this.#context
     if (node.state === 'left') return true
@@ -175,7 +175,7 @@ export class Membership {
     })
   }
 
-  /** @param onSent - called when this node's own leave has reached its transmit limit */
+  /** @param onSent - called when the broadcast of this node's leave has reached its transmit limit */
   dead(message: Dead, onSent?: () => void): void {
     const { nodes, name, queue, runtime, delegate } = this.#context
     const node = nodes.get(message.Node)

@@ -56,9 +56,9 @@ export const IndirectPing = struct('indirectPing', {
 export const AckResp = struct('ackResp', { SeqNo: uint, Payload: bytes })
 /** Reports that the target of an indirect ping did not respond, which shows that the intermediary is reachable. */
 export const NackResp = struct('nackResp', { SeqNo: uint })
-/** Reports that a node failed a probe. The node can refute it with a higher incarnation. */
+/** Reports that a node failed a probe. The node can refute the suspicion with a higher incarnation number. */
 export const Suspect = struct('suspect', { Incarnation: uint, Node: string, From: string })
-/** Reports that a node is dead. If a node reports itself, it has left gracefully. */
+/** Reports that a node is dead. If `From` is the node itself, the node has left gracefully. */
 export const Dead = struct('dead', { Incarnation: uint, Node: string, From: string })
 /** Announces a node with its address, its tags (`Meta`) and its supported protocol versions. */
 export const Alive = struct('alive', {
@@ -95,7 +95,7 @@ export type Alive = Infer<typeof Alive>
 export type PushPullHeader = Infer<typeof PushPullHeader>
 export type PushNodeState = Infer<typeof PushNodeState>
 
-/** `State` of a PushNodeState. */
+/** The node states, indexed by the `State` value of a PushNodeState. */
 export const NODE_STATES = ['alive', 'suspect', 'dead', 'left'] as const
 /** A node's SWIM state. */
 export type NodeState = (typeof NODE_STATES)[number]

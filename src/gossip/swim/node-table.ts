@@ -11,7 +11,10 @@ export interface NodeRecord {
   address: string
   port: number
   meta: Buffer
-  /** Six bytes, see messages.ts; empty until an alive message has been received. */
+  /**
+   * The node's six protocol version bytes (see `LOCAL_PROTOCOL_VERSIONS` in messages.ts). Empty until an alive message
+   * has been received.
+   */
   versions: Buffer
   incarnation: number
   state: NodeState
@@ -19,10 +22,10 @@ export interface NodeRecord {
   suspicion: { readonly rule: Suspicion; deadline: Deadline } | undefined
 }
 
-/** Maximum number of nodes per pool; further ones are ignored. */
+/** Maximum number of nodes per pool. Further nodes are ignored. */
 export const MAX_NODES = 50_000
 
-/** Whether a node is dead or has left. It stays in the table for a while afterwards. */
+/** Whether a node is dead or has left. Such a node stays in the table for a while. */
 export const isGone = (node: NodeRecord): boolean => node.state === 'dead' || node.state === 'left'
 
 export class NodeTable {
@@ -47,7 +50,7 @@ export class NodeTable {
     return this.#order
   }
 
-  /** Alive and suspect nodes. */
+  /** Returns the number of alive and suspect nodes. */
   liveCount(): number {
     let count = 0
     for (const node of this.#order) if (!isGone(node)) count++

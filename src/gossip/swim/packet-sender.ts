@@ -21,7 +21,10 @@ import type { SwimContext } from './swim-context.ts'
 
 const USER_HEADER_BYTES = 1
 
-/** Maximum number of members that get a message directly, one packet each. Larger pools rely on gossip for the rest. */
+/**
+ * Maximum number of members to which `sendToAll()` sends a message directly, one packet each. In a larger pool, the
+ * other members get the message through gossip.
+ */
 export const MAX_DIRECT_RECIPIENTS = 64
 
 /** Frames a user message for a packet. */
@@ -64,8 +67,8 @@ export class PacketSender {
   /**
    * Sends a message directly to every live member, up to MAX_DIRECT_RECIPIENTS.
    *
-   * Used for a node's final message. A broadcast is not enough for that: it goes to only a few random nodes, some of
-   * which may be dead, and a node that has left cannot retransmit.
+   * Used for a node's final message. A broadcast alone is not reliable enough: a broadcast goes to only a few random
+   * nodes, some of which may be dead, and a node that has left cannot retransmit.
    */
   sendToAll(message: Buffer): void {
     const { nodes, name } = this.#context

@@ -1,8 +1,9 @@
 /**
- * SWIM's failure detector. Each interval it pings one node; without an ack it tries indirect pings and a TCP ping, and
- * then marks the node as suspect.
+ * SWIM's failure detector. In each interval, the detector pings one node. If no ack arrives, the detector tries
+ * indirect pings and a TCP ping, and then marks the node as suspect.
  *
- * It also acks pings and relays indirect pings. No I/O: acks arrive as messages, and timeouts are runtime deadlines.
+ * The detector also acks pings and relays indirect pings. No I/O: acks arrive as messages, and timeouts are runtime
+ * deadlines.
  *
  * Source: SWIM (Das et al., 2002) §3.1; Lifeguard, LHA-Probe (arXiv:1707.00788); docs/protocol/gossip.md §8.
  */
@@ -19,7 +20,10 @@ import type { SwimContext } from './swim-context.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const MAX_SEQ = 0xffff_ffff
-/** The first memberlist protocol version that supports TCP pings, and the first that supports nacks. */
+/**
+ * The first memberlist protocol version that supports TCP pings. `NACK_VERSION` is the first version that supports
+ * nacks.
+ */
 const STREAM_PING_VERSION = 3
 const NACK_VERSION = 4
 /** Maximum number of pings awaiting an ack; further indirect pings are ignored. */
@@ -191,7 +195,10 @@ export class Prober {
     this.#waiting.delete(probe.seqNo)
   }
 
-  /** Acks a ping at the source address in the message, or else at the packet's source address. */
+  /**
+   * Sends an ack for a ping. The ack goes to the source address named in the ping or, if the ping names none, to the
+   * packet's source address.
+   */
   handlePing(ping: Ping, from: Destination): void {
     const { name, delegate, runtime } = this.#context
     if (ping.Node !== '' && ping.Node !== name) {

@@ -90,7 +90,7 @@ export class PushPuller {
     }
   }
 
-  /** Sends the peer an error that explains why its stream could not be read. */
+  /** Sends the peer an error that explains why the peer's stream could not be read. */
   rejectStream(stream: number, error: string): void {
     const { runtime, layers } = this.#context
     runtime.emit({ kind: 'answer', stream, bytes: sealStream(encodeErr(error), layers, runtime.random, 'responder') })
@@ -123,7 +123,7 @@ export class PushPuller {
    * Checks that every node's current protocol versions, including those of dead nodes, are within the range that all
    * live nodes support.
    *
-   * @returns the error if they are not
+   * @returns an error message if a version is outside that range
    */
   #versionConflict(remote: readonly PushNodeState[]): string | undefined {
     const all = [

@@ -8,9 +8,11 @@
  */
 import type { GossipTiming } from '../pool/timing.ts'
 
-/** The minimum and maximum suspicion timeout, and the number of confirmations that reduces it to the minimum. */
+/**
+ * The minimum and maximum suspicion timeout, and the number of confirmations that reduces the timeout to the minimum.
+ */
 export interface SuspicionLimits {
-  /** The expected number of confirmations; with 0, the timeout is `minMs` from the start. */
+  /** The expected number of confirmations. If `wanted` is 0, the timeout is `minMs` from the start. */
   readonly wanted: number
   readonly minMs: number
   readonly maxMs: number
@@ -47,7 +49,10 @@ export class Suspicion {
     this.#accusers = new Set([firstAccuser])
   }
 
-  /** Records a confirmation. Returns false for a duplicate, or if there are already enough. */
+  /**
+   * Records a confirmation of the suspicion. Returns false if the accuser has already confirmed, or if there are
+   * already enough confirmations.
+   */
   confirm(accuser: string): boolean {
     if (this.#confirmations >= this.limits.wanted || this.#accusers.has(accuser)) return false
     this.#accusers.add(accuser)
@@ -55,7 +60,7 @@ export class Suspicion {
     return true
   }
 
-  /** When the suspect is declared dead. */
+  /** The time at which the suspect node will be declared dead. */
   get dueMs(): number {
     return this.startedMs + suspicionTimeoutMs(this.limits, this.#confirmations)
   }

@@ -20,14 +20,18 @@ export interface NodeClaim {
   readonly incarnation: number
 }
 
-/** The layer above SWIM. It can reject nodes, is notified of membership changes, and adds its own messages. */
+/**
+ * The interface that the layer above SWIM implements. The delegate can reject nodes, is notified of membership changes,
+ * and adds its own messages to packets.
+ */
 export interface SwimDelegate {
   /** Returns a reason to ignore this alive message, or undefined to accept it. */
   rejectAlive(claim: NodeClaim): string | undefined
   /** Returns a reason to reject a whole push/pull, or undefined to accept it. */
   rejectMerge(nodes: readonly PushNodeState[]): string | undefined
   /**
-   * Whether a claim from another address is the same node after a restart, rather than a different node with its name.
+   * Whether a claim from another address comes from the same node after a restart, rather than from a different node
+   * with the same name.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean
   /** Called when another address claims the name of a live node. */

@@ -83,8 +83,9 @@ export class Swim {
       if (node.name === name || node.state === 'left') return false
       return node.state !== 'dead' || node.stateChangedMs > freshMs
     })
-    // Decide whether the gossip loop continues. It stops if this node is alone, because a later join restarts it. It
-    // continues if the random pick found no target although other nodes exist, which can happen in a small pool.
+    // Decide whether the gossip loop continues. The loop stops if this node is alone, because a later join restarts the
+    // loop. The loop continues if the random pick found no target although other nodes exist, which can happen in a
+    // small pool.
     const isMore = targets.length > 0 ? targets.every((node) => this.sender.gossipTo(node)) : nodes.liveCount() > 1
     if (isMore) this.#gossipAfter(timing.gossipIntervalMs)
   }
@@ -143,7 +144,7 @@ export class Swim {
     const once = () => {
       if (isDone) return
       isDone = true
-      // Defer to a later step, because this may be called while a packet is being filled.
+      // Call `done` in a later step, because the leave broadcast may finish while a packet is being filled.
       runtime.after(0, done)
     }
     if (me) {

@@ -1,6 +1,6 @@
 /**
- * Detects two datacenters with the same name: finds WAN members that claim to be in this datacenter but are not in its
- * LAN pool.
+ * Detects two datacenters with the same name: finds WAN members that claim to be in this datacenter but are not in the
+ * local LAN pool.
  */
 import type { Member } from '../api.ts'
 import { splitWanName } from './wan-route.ts'

@@ -1,5 +1,6 @@
 /**
- * Routes a WAN gossip message: directly to members of this datacenter, and by name through mesh gateways to all others.
+ * Routes WAN gossip messages. Members of this datacenter are reached directly. Members of other datacenters are reached
+ * through mesh gateways, by node name.
  *
  * Source: docs/protocol/gossip.md §15; docs/protocol/federation.md §4.
  */
@@ -25,7 +26,8 @@ export function wanRoute(to: Destination, ourDatacenter: string, throughGateways
   if (!throughGateways) return { kind: 'direct' }
   const name = splitWanName(to.name)
   if (!name) {
-    // An address without a name is the source of a UDP packet, so it is in this datacenter.
+    // A destination with an address but no node name is the sender of a UDP packet. Only members of this datacenter
+    // send UDP packets directly.
     if (to.name === '' && to.address !== '') return { kind: 'direct' }
     return { kind: 'none', reason: `the name '${to.name}' is not of the form <node>.<datacenter>` }
   }

@@ -16,7 +16,7 @@ export class WanStreams {
   readonly #post: (message: ToThread) => void
   readonly #carrier: WanCarrier | undefined
   readonly #streams = new Map<number, Duplex>()
-  // Buffers what the thread writes while a stream is still being dialed.
+  // Buffers the data that the gossip thread writes to a stream while the stream is still being dialed.
   readonly #dialling = new Map<number, GatewayStreamMessage[]>()
   #nextAccepted = 1
 
@@ -82,7 +82,7 @@ export class WanStreams {
     else if (message.kind === 'streamEnd') duplex.end()
     else {
       this.#streams.delete(message.stream)
-      // Let a response that was already ended finish flushing.
+      // If the response has been ended but not yet flushed, wait for the flush before destroying the stream.
       if (duplex.writableEnded && !duplex.writableFinished) duplex.once('finish', () => duplex.destroy())
       else duplex.destroy()
     }

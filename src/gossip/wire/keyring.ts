@@ -8,7 +8,7 @@
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { gossipError } from '../errors.ts'
 
-/** Maximum number of keys in a keyring; a rotation needs two. */
+/** Maximum number of keys in a keyring. A key rotation needs only two keys. */
 export const MAX_KEYS = 64
 
 /** A secret gossip key as raw bytes, base64 text and a KeyObject. */
@@ -29,7 +29,7 @@ const CIPHERS: Readonly<Record<number, GossipKey['cipher']>> = {
 export const KEY_SIZE_TEXT = 'key size must be 16, 24 or 32 bytes'
 
 /**
- * Creates a key from raw bytes; their length selects the cipher.
+ * Creates a key from raw bytes. The key length selects AES-128, AES-192 or AES-256.
  * @throws HanseError GOSSIP_KEY for an invalid length
  */
 export function gossipKey(bytes: Uint8Array): GossipKey {

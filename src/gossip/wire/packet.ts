@@ -15,7 +15,7 @@ import type { Keyring } from './keyring.ts'
 
 /** Maximum size of a packet assembled from several messages. */
 export const UDP_BUFFER_BYTES = 1400
-/** Maximum number of parts in a compound message, whose count is a single byte. */
+/** Maximum number of parts in a compound message. The number of parts is encoded in a single byte. */
 export const MAX_COMPOUND_PARTS = 255
 /** Maximum decompressed size of one packet. */
 export const MAX_PACKET_PLAIN_BYTES = 256 * 1024
@@ -56,13 +56,16 @@ export function makeCompound(messages: readonly Uint8Array[]): Buffer {
   return out
 }
 
-/** Wraps a message in a compress message, even if that makes it longer. Streams are always compressed. */
+/**
+ * Wraps a message in memberlist's `compress` message, even if the result is longer than the original. Streams are
+ * always compressed.
+ */
 export function compressMessage(message: Uint8Array): Buffer {
   return encodeMessage(MESSAGE.compress, Compress, { Algo: LZW, Buf: compressLzw(message) })
 }
 
 /**
- * Decompresses the body of a compress message.
+ * Decompresses the body of a `compress` message.
  *
  * @throws HanseError GOSSIP_PACKET, MSGPACK_…
  */

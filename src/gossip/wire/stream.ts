@@ -29,7 +29,7 @@ import {
 import type { Keyring } from './keyring.ts'
 import { addLabel, compressMessage, decompressMessage, type PacketLayers, stripLabel } from './packet.ts'
 
-/** Maximum size of a stream, and so of an encrypted frame. */
+/** Maximum size of a stream, which also limits the size of an encrypted frame. */
 export const MAX_STREAM_BYTES = 20 * 1024 * 1024
 /** Maximum decompressed size of a stream. */
 export const MAX_STREAM_PLAIN_BYTES = 64 * 1024 * 1024
@@ -96,7 +96,7 @@ function encryptFrame(message: Buffer, layers: PacketLayers, random: Random): Bu
   return Buffer.concat([header, encryptEnvelope(message, layers.keyring, random, aad)])
 }
 
-/** Parser state of an unframed push/pull, so that each chunk resumes where the last one ended. */
+/** Parser state of a push/pull that has no length prefix, so that parsing can resume with each new chunk. */
 interface PushPullProgress {
   header: PushPullHeader
   nodes: PushNodeState[]
@@ -245,7 +245,7 @@ function beginsMessage([type, map = 0, name = 0]: Buffer): boolean {
   return STREAM_TYPES.has(type) && map >> 4 === 0x8 && name >> 5 === 0b101
 }
 
-/** Returns undefined if the input is merely incomplete; other errors propagate. */
+/** Calls `read`, and returns undefined if `read` fails only because the input is incomplete. Other errors propagate. */
 function whenComplete<T>(read: () => T): T | undefined {
   try {
     return read()
