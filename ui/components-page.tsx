@@ -2,7 +2,7 @@
  * A gallery of all UI components on one page, for UI development and tests.
  */
 import { useState } from 'preact/hooks'
-import { CHAIN, COORDINATES, EXAMPLE_CALLS, EXAMPLE_FAILURES, exampleTargetHealth, LONG_NAME } from './examples.ts'
+import { EXAMPLE_DISCOVERY_CHAIN, EXAMPLE_COORDINATES, EXAMPLE_CALLS, EXAMPLE_FAILURES, exampleTargetHealth, LONG_NAME } from './examples.ts'
 import { RoundTripChart } from './nodes/round-trips.tsx'
 import { Code, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'
@@ -53,8 +53,8 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       <section>
         <h2>Diagrams</h2>
         <TopologyDiagram datacenter="dc1" service="web" health="passing" {...EXAMPLE_CALLS} />
-        <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={exampleTargetHealth} />
-        <RoundTripChart datacenter="dc1" node="a" all={COORDINATES} />
+        <ChainDrawing datacenter="dc1" chain={EXAMPLE_DISCOVERY_CHAIN} reachOf={exampleTargetHealth} />
+        <RoundTripChart datacenter="dc1" node="a" all={EXAMPLE_COORDINATES} />
       </section>
       <Texts />
       <LoadStates />

@@ -39,7 +39,7 @@ export const EXAMPLE_CALLS = {
 }
 
 /** A discovery chain: a router followed by a splitter, both of which route to the same resolver. */
-export const CHAIN: DiscoveryChain = {
+export const EXAMPLE_DISCOVERY_CHAIN: DiscoveryChain = {
   StartNode: 'router',
   Nodes: {
     router: {
@@ -70,7 +70,7 @@ export const CHAIN: DiscoveryChain = {
 }
 
 /** Nodes at increasing distances from the first. */
-export const COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node, index) => ({
+export const EXAMPLE_COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node, index) => ({
   Node,
   Coord: { Vec: [0.001 * index ** 2], Adjustment: 0, Height: 0.0001 },
 }))

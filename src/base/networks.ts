@@ -4,12 +4,12 @@
 import { BlockList, isIP } from 'node:net'
 
 /** Returns whether an address is in a set of networks. IPv4-mapped addresses ("::ffff:10.0.0.1") are accepted. */
-export type InNetworks = (address: string) => boolean
+export type CidrMatcher = (address: string) => boolean
 
 const bitsOf = (family: number): number => (family === 6 ? 128 : 32)
 
 /** Returns whether a text is a CIDR: an address, a slash and a prefix length. */
-export function isNetwork(text: string): boolean {
+export function isCidr(text: string): boolean {
   const [address = '', bits = '', ...rest] = text.split('/')
   const family = isIP(address)
   return rest.length === 0 && family !== 0 && /^\d{1,3}$/.test(bits) && Number(bits) <= bitsOf(family)
@@ -21,7 +21,7 @@ export function isNetwork(text: string): boolean {
  * @param networks - CIDRs or single addresses
  * @returns undefined for an empty list, which allows all addresses
  */
-export function networksOf(networks: readonly string[]): InNetworks | undefined {
+export function createCidrMatcher(networks: readonly string[]): CidrMatcher | undefined {
   if (networks.length === 0) return undefined
   const list = new BlockList()
   for (const network of networks) {

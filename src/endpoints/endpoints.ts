@@ -41,7 +41,7 @@ import { sourceNodeOf } from './query-key.ts'
 import {
   authorizeServerOnlyCall,
   forwardingTarget,
-  leaderCall,
+  createLeaderForwarder,
   type RoutingContext,
   rejectMisdirectedPrimaryCall,
 } from './routing.ts'
@@ -285,7 +285,7 @@ export class Endpoints {
         options.onUnreadable,
       )
     }
-    const askLeader = leaderCall(operation, this.#options.ports.servers, options)
+    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options)
     if (askLeader) return decode(operation.reply, await askLeader(encode(operation.args, args)))
     return await this.#run(operation, args, options)
   }
@@ -316,7 +316,7 @@ export class Endpoints {
       rejectMisdirectedPrimaryCall(operation, args, this)
       return this.#forward(operation, args, target, options)
     }
-    const askLeader = leaderCall(operation, this.#options.ports.servers, options)
+    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options)
     if (askLeader) return askLeader(encode(operation.args, args))
     return encode(operation.reply, await this.#run(operation, args, options))
   }

@@ -87,7 +87,7 @@ export function authorizeServerOnlyCall<A extends RoutedArgs>(
  * @param caller - provides the abort signal, which is read lazily because it is expensive to create
  * @returns a function from encoded arguments to the encoded reply
  */
-export function leaderCall(
+export function createLeaderForwarder(
   { name, onLeader }: Pick<AnyOperation, 'name' | 'onLeader'>,
   servers: Ports['servers'],
   caller: { readonly signal?: AbortSignal | undefined },

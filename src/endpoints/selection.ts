@@ -21,7 +21,7 @@ interface TagQuery {
 }
 
 /** Returns a case-insensitive test for the requested tags. Legacy clients send `ServiceTag`. */
-export function tagTest(query: TagQuery): (tags: readonly string[] | null) => boolean {
+export function createTagMatcher(query: TagQuery): (tags: readonly string[] | null) => boolean {
   const requested = query.ServiceTags?.length ? query.ServiceTags : [query.ServiceTag]
   const wanted = requested.filter((tag) => tag !== '').map((tag) => tag.toLowerCase())
   if (!query.TagFilter || wanted.length === 0) return () => true

@@ -11,7 +11,7 @@ import {
   formatHostPort,
   HanseError,
   messageOf,
-  networksOf,
+  createCidrMatcher,
   ownHeap,
   surviveUncaughtErrors,
   systemClock,
@@ -98,7 +98,7 @@ class GossipThread {
     const earlier = new Map(knownMembers?.state.alive)
     earlier.delete(localName)
     const { bindAddress, bindPort } = options
-    const allowed = networksOf(options.allowedNetworks ?? [])
+    const allowed = createCidrMatcher(options.allowedNetworks ?? [])
     let pool: Pool | undefined
     const transport = await Transport.open(
       { pool: name.toUpperCase(), bindAddress, bindPort, allowed },

@@ -6,7 +6,7 @@
  * Source: the public configuration reference; docs/protocol/federation.md §1.
  */
 import { isIP } from 'node:net'
-import { isNetwork, parseHostPort, parseLogLevel } from '#base'
+import { isCidr, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
 import { cloudProviderOf } from './build-network.ts'
 import { validateStore } from './build-store.ts'
@@ -274,7 +274,7 @@ function validateAddressLists(rules: ValidationContext): void {
   }
   for (const [key, list] of Object.entries(networks)) {
     for (const network of list) {
-      if (!isNetwork(network)) invalid(rules, key, `"${network}" is not a network such as 10.0.0.0/8`)
+      if (!isCidr(network)) invalid(rules, key, `"${network}" is not a network such as 10.0.0.0/8`)
     }
   }
 }

@@ -7,7 +7,7 @@ import { LogSink, Metrics, systemClock } from '#base'
 import type { Engine, Lease } from '#store'
 import { openMemory } from '#store'
 import { until } from '../services/testing/fixture.ts'
-import { holderText, type LeaderServer, Leadership, parseHolder } from './leadership.ts'
+import { formatLeaseHolder, type LeaderServer, Leadership, parseLeaseHolder } from './leadership.ts'
 
 const server = (name: string): LeaderServer => ({
   name,
@@ -46,9 +46,9 @@ async function store(context: TestContext): Promise<Engine> {
 
 test('the lease holder string round-trips the name, ID and address, for any name', () => {
   for (const each of [server('s1'), server('a name'), { ...server('s1'), address: '[::1]:8300' }]) {
-    assert.deepEqual(parseHolder(holderText(each)), each)
+    assert.deepEqual(parseLeaseHolder(formatLeaseHolder(each)), each)
   }
-  for (const text of ['', 's1', '127.0.0.1 id s1', '127.0.0.1:8300 id ']) assert.equal(parseHolder(text), undefined)
+  for (const text of ['', 's1', '127.0.0.1 id s1', '127.0.0.1:8300 id ']) assert.equal(parseLeaseHolder(text), undefined)
 })
 
 test('a single server becomes leader at startup and starts its leader tasks in order', async (context) => {

@@ -48,12 +48,12 @@ export type StopLeaderTask = () => void | Promise<void>
 export type StartLeaderTask = (signal: AbortSignal) => StopLeaderTask | Promise<StopLeaderTask>
 
 /** Formats the lease's holder string. The name comes last, because it may contain spaces. */
-export function holderText({ address, nodeId, name }: LeaderServer): string {
+export function formatLeaseHolder({ address, nodeId, name }: LeaderServer): string {
   return `${address} ${nodeId} ${name}`
 }
 
 /** Parses the lease's holder string. @returns undefined if the string does not identify a server */
-export function parseHolder(text: string): LeaderServer | undefined {
+export function parseLeaseHolder(text: string): LeaderServer | undefined {
   const match = /^(\S+:\d+) (\S+) (.+)$/.exec(text)
   const [, address, nodeId, name] = match ?? []
   return address && nodeId && name ? { address, nodeId, name } : undefined
@@ -102,7 +102,7 @@ export class Leadership {
   constructor(self: LeaderServer, dependencies: LeadershipDependencies) {
     this.#self = self
     this.#dependencies = dependencies
-    this.#lease = dependencies.engine.lease(LEASE, { ttlMs: LEASE_TTL_MS, holder: holderText(self) })
+    this.#lease = dependencies.engine.lease(LEASE, { ttlMs: LEASE_TTL_MS, holder: formatLeaseHolder(self) })
   }
 
   get leading(): boolean {
@@ -156,11 +156,11 @@ export class Leadership {
     const { clock, log } = this.#dependencies
     if (this.leading) return this.#self
     try {
-      const leader = parseHolder((await this.#lease.holder()) ?? '')
+      const leader = parseLeaseHolder((await this.#lease.holder()) ?? '')
       if (this.leading) return this.#self
       // If the lease names this server itself, the lease is left over from an earlier term and no leader tasks are
       // running.
-      const other = leader && holderText(leader) !== holderText(this.#self) ? leader : undefined
+      const other = leader && formatLeaseHolder(leader) !== formatLeaseHolder(this.#self) ? leader : undefined
       const before = this.#seen?.leader.name
       this.#seen = other && { leader: other, atMs: clock.nowMs() }
       if (other && other.name !== before) log.info('new leader elected', { leader: other.name, address: other.address })

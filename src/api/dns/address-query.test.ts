@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { readAddresses, writeAddressQuestion } from './address-query.ts'
+import { parseAddressResponse, encodeAddressQuery } from './address-query.ts'
 import { TYPE, wireName } from './message.ts'
 
 interface Packet {
@@ -25,8 +25,8 @@ const answers = [
 const questions = [{ type: 'A', name: 'db.example.com' }]
 const answer = (more: object = {}) => other.encode({ type: 'response', id: 7, flags: 0, questions, answers, ...more })
 
-test('writeAddressQuestion() asks for one name, with recursion', () => {
-  const { questions: asked, flag_rd } = other.decode(writeAddressQuestion(wireName('db.example.com'), TYPE.AAAA))
+test('encodeAddressQuery() asks for one name, with recursion', () => {
+  const { questions: asked, flag_rd } = other.decode(encodeAddressQuery(wireName('db.example.com'), TYPE.AAAA))
   assert.equal(flag_rd, true)
   assert.deepEqual(
     asked.map(({ name, type }) => [name, type]),
@@ -34,8 +34,8 @@ test('writeAddressQuestion() asks for one name, with recursion', () => {
   )
 })
 
-test('readAddresses() returns addresses and intermediate CNAMEs, in order', () => {
-  const { records, truncated } = readAddresses(answer())
+test('parseAddressResponse() returns addresses and intermediate CNAMEs, in order', () => {
+  const { records, truncated } = parseAddressResponse(answer())
   assert.equal(truncated, false)
   assert.deepEqual(
     records.map(({ name, type, ttlSeconds }) => [name?.key, type, ttlSeconds]),
@@ -46,20 +46,20 @@ test('readAddresses() returns addresses and intermediate CNAMEs, in order', () =
     ],
   )
   assert.deepEqual(records[1]?.data, { kind: 'bytes', bytes: Buffer.from([10, 9, 9, 1]) })
-  assert.equal(readAddresses(answer({ flags: 0x200 })).truncated, true)
-  assert.deepEqual(readAddresses(answer({ flags: 3 })).records, [])
+  assert.equal(parseAddressResponse(answer({ flags: 0x200 })).truncated, true)
+  assert.deepEqual(parseAddressResponse(answer({ flags: 3 })).records, [])
 })
 
-test('readAddresses() follows a compression pointer to an earlier name', () => {
-  const question = writeAddressQuestion(wireName('db.example.com'), TYPE.A)
+test('parseAddressResponse() follows a compression pointer to an earlier name', () => {
+  const question = encodeAddressQuery(wireName('db.example.com'), TYPE.A)
   const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 10, 0, 0, 1])
   question.writeUInt16BE(1, 6)
-  assert.equal(readAddresses(Buffer.concat([question, record])).records[0]?.name?.key, 'db.example.com')
+  assert.equal(parseAddressResponse(Buffer.concat([question, record])).records[0]?.name?.key, 'db.example.com')
   record[1] = question.length
-  assert.throws(() => readAddresses(Buffer.concat([question, record])), /a name points forward/)
+  assert.throws(() => parseAddressResponse(Buffer.concat([question, record])), /a name points forward/)
 })
 
-test('readAddresses() throws only DNS_MESSAGE on corrupted and random messages', () => {
+test('parseAddressResponse() throws only DNS_MESSAGE on corrupted and random messages', () => {
   const random = seededRandom(23)
   for (let run = 0; run < 20_000; run++) {
     const message = run % 4 === 0 ? random.bytes(random.int(80)) : answer()
@@ -67,7 +67,7 @@ test('readAddresses() throws only DNS_MESSAGE on corrupted and random messages',
       message[random.int(message.length)] = random.int(256)
     }
     try {
-      readAddresses(message.subarray(0, random.int(3) === 0 ? random.int(message.length + 1) : message.length))
+      parseAddressResponse(message.subarray(0, random.int(3) === 0 ? random.int(message.length + 1) : message.length))
     } catch (thrown) {
       assert.ok(thrown instanceof HanseError && thrown.code === 'DNS_MESSAGE', String(thrown))
     }

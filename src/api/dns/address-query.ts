@@ -26,7 +26,7 @@ export interface AddressResponse {
 }
 
 /** Encodes a query for one record type. The sender sets the ID. */
-export function writeAddressQuestion(name: WireName, type: number): Buffer {
+export function encodeAddressQuery(name: WireName, type: number): Buffer {
   const message = Buffer.alloc(HEADER_BYTES + name.wire.length + 4)
   message.writeUInt16BE(FLAG_RD, 2)
   message.writeUInt16BE(1, 4)
@@ -37,7 +37,7 @@ export function writeAddressQuestion(name: WireName, type: number): Buffer {
 }
 
 /** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
-export function readAddresses(message: Buffer): AddressResponse {
+export function parseAddressResponse(message: Buffer): AddressResponse {
   if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
   const flags = message.readUInt16BE(2)
   const truncated = (flags & FLAG_TC) !== 0

@@ -5,7 +5,7 @@
  * Names in our own domains are resolved locally, and other names through the recursors.
  */
 import { type Random, shuffled } from '#base'
-import { type AddressResponse, readAddresses, writeAddressQuestion } from './address-query.ts'
+import { type AddressResponse, parseAddressResponse, encodeAddressQuery } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
 import { type Resolution, type Unit, unitOf } from './resolution.ts'
@@ -97,7 +97,7 @@ export class CnameResolver {
     { address, signal }: DnsQueryContext,
     settings: RecursorSettings,
   ): Promise<readonly DnsRecord[]> {
-    const message = writeAddressQuestion(host, type)
+    const message = encodeAddressQuery(host, type)
     let records: readonly DnsRecord[] = []
     for (const transport of ['udp', 'tcp'] as const) {
       const answer = await this.#options.recursor.query(
@@ -121,7 +121,7 @@ export class CnameResolver {
  */
 function addressesOf(answer: Buffer): AddressResponse | undefined {
   try {
-    return readAddresses(answer)
+    return parseAddressResponse(answer)
   } catch {
     return undefined
   }

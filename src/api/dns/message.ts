@@ -169,7 +169,7 @@ export interface WireName {
  * Escapes a catalog name for `wireName()`. Dots in the name are not escaped and still separate labels, because that is
  * how a node named `web1.example.com` is looked up.
  */
-export function nameText(name: string): string {
+export function escapeDnsName(name: string): string {
   return name.replaceAll('\\', '\\\\')
 }
 

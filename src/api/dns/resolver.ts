@@ -35,7 +35,7 @@ import type { DnsQueryContext } from './host-names.ts'
 import type { Lookup } from './lookup.ts'
 import {
   type DnsRecord,
-  nameText,
+  escapeDnsName,
   type Question,
   RCODE,
   subnetAddress,
@@ -343,7 +343,7 @@ export class Resolver {
       const ttl = this.settings.nodeTtlSeconds
       const named = servers.map((node) => ({
         node,
-        name: wireName(`${nameText(node.Node)}.node.${datacenter}.${domain}`),
+        name: wireName(`${escapeDnsName(node.Node)}.node.${datacenter}.${domain}`),
       }))
       const names = named.map(({ name }) => record(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
       const additional = named.map(({ node, name }) => addressRecord(name, node.Address, ttl))
@@ -382,7 +382,7 @@ function addresses(instances: readonly CheckServiceNode[], type: number, ttl: nu
 }
 
 function targetName(own: string, isName: boolean, node: string, suffix: string): string {
-  if (own === '') return `${nameText(node)}.node.${suffix}`
+  if (own === '') return `${escapeDnsName(node)}.node.${suffix}`
   if (isName) return own
   return `${ipToBytes(own)?.toString('hex') ?? ''}.addr.${suffix}`
 }

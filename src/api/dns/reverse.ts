@@ -5,7 +5,7 @@
  * The address tables are memoized per query result and are garbage-collected with that result.
  */
 import type { IndexedNodeDump } from '#codec'
-import { nameText } from './message.ts'
+import { escapeDnsName } from './message.ts'
 
 type Nodes = NonNullable<IndexedNodeDump['Dump']>
 
@@ -33,10 +33,10 @@ function tableOf(nodes: Nodes, datacenter: string): Map<string, string> {
   const names = new Map<string, string>()
   for (const { Services } of nodes) {
     for (const { Address, Service } of Services ?? []) {
-      if (Address !== '' && !names.has(Address)) names.set(Address, `${nameText(Service)}.service.${datacenter}`)
+      if (Address !== '' && !names.has(Address)) names.set(Address, `${escapeDnsName(Service)}.service.${datacenter}`)
     }
   }
   // Add the nodes last, so that a node takes precedence over a service with the same address.
-  for (const { Address, Node } of [...nodes].reverse()) names.set(Address, `${nameText(Node)}.node.${datacenter}`)
+  for (const { Address, Node } of [...nodes].reverse()) names.set(Address, `${escapeDnsName(Node)}.node.${datacenter}`)
   return names
 }

@@ -9,7 +9,7 @@ import type { HeaderList } from './response.ts'
 const INVALID_HEADER_CHARACTERS = /[^\t\x20-\x7e\x80-\xff]/gu
 
 /** Replaces characters that are invalid in a header with "?". */
-export function headerText(text: string): string {
+export function sanitizeHeaderValue(text: string): string {
   return text.replace(INVALID_HEADER_CHARACTERS, '?')
 }
 

@@ -10,11 +10,11 @@ import type { Socket } from 'node:net'
 import {
   type Clock,
   HanseError,
-  type InNetworks,
+  type CidrMatcher,
   type Logger,
   type Metrics,
   messageOf,
-  networksOf,
+  createCidrMatcher,
   type Random,
 } from '#base'
 import { endpointError } from '#endpoints'
@@ -115,7 +115,7 @@ export class HttpServer {
   readonly #connections: Connections
   readonly #ports: HttpPorts
   readonly #writer: ResponseWriter
-  readonly #writers: InNetworks | undefined
+  readonly #writers: CidrMatcher | undefined
   readonly #incoming: IncomingOptions
   #onTlsRenewed: (() => Promise<void>) | undefined
 
@@ -167,7 +167,7 @@ export class HttpServer {
       write: (answer, response) => this.#writer.write(answer, response),
       answeredBy: (response, cached) => this.#fastPath.answered(response, cached),
     }
-    this.#writers = networksOf(options.allowWriteHttpFrom ?? [])
+    this.#writers = createCidrMatcher(options.allowWriteHttpFrom ?? [])
   }
 
   /** Opens a port. @throws HanseError LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */

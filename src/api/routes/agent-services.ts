@@ -16,7 +16,7 @@ import { type AclPermissions, authorizeRegistration, healthCheckFields } from '#
 import type { AgentPort, AuthorizeRegistration, CheckStatus } from '../agent-port.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
-import { headerText } from '../http/header-text.ts'
+import { sanitizeHeaderValue } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
 import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
@@ -260,7 +260,7 @@ function healthJson(agent: AgentPort, service: NodeService, checks: readonly Hea
 function healthResponse(request: ApiRequest, status: number, reason: string, json: unknown): ApiResponse {
   const text = request.query.get('format') === 'text'
   const type = text ? 'text/plain' : 'application/json'
-  const headers = [...API_HEADERS, 'Content-Type', type, 'X-Consul-Reason', headerText(reason)]
+  const headers = [...API_HEADERS, 'Content-Type', type, 'X-Consul-Reason', sanitizeHeaderValue(reason)]
   return { status, headers, body: text ? Buffer.from(reason) : jsonBytes(json, request.pretty) }
 }
 

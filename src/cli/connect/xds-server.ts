@@ -35,7 +35,7 @@ export async function xdsServer(
   const text = flags.string('grpc-addr') ?? (env.CONSUL_GRPC_ADDR || undefined)
   const ownRoots = grpcRoots(context)
   const { at, secure } =
-    text === undefined ? await announcedPort(agent, http, context.warn) : namedPort(text, ownRoots !== undefined)
+    text === undefined ? await fetchAgentGrpcPort(agent, http, context.warn) : parseGrpcAddress(text, ownRoots !== undefined)
   const token = http.token ?? ''
   if (!secure) return { at, token }
   const roots = ownRoots ?? http.tls?.caPem
@@ -54,7 +54,7 @@ function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): strin
 }
 
 /** Parses "host:port", "https://host:port" (TLS) or "unix:///path". */
-function namedPort(text: string, hasRoots: boolean): Port {
+function parseGrpcAddress(text: string, hasRoots: boolean): Port {
   const [, scheme = '', rest = ''] = /^(?:(https?|unix):\/\/)?(.*?)\/*$/.exec(text) ?? []
   if (scheme === 'unix') return { at: rest, secure: false }
   const secure = scheme === 'https' || (scheme === '' && hasRoots)
@@ -64,7 +64,7 @@ function namedPort(text: string, hasRoots: boolean): Port {
 }
 
 /** Queries the agent for its gRPC port. Prefers the TLS port if the HTTP address uses HTTPS. */
-async function announcedPort(
+async function fetchAgentGrpcPort(
   agent: AgentApi,
   { address }: HttpClientOptions,
   warn: CommandContext['warn'],

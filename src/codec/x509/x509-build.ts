@@ -45,7 +45,7 @@ export const SIGNATURE_OID = {
 } as const
 
 /** The DER tags of the subject alternative name (SAN) types (RFC 5280 §4.2.1.6). */
-export const NAME_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
+export const SAN_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
 
 /** An empty Name, the subject of the mesh's leaf and intermediate certificates. */
 export const EMPTY_NAME = derSequence()
@@ -90,13 +90,13 @@ export interface AlternativeNames {
 
 /** Encodes the value of a subjectAltName extension. Returns undefined if there are no SANs. */
 export function alternativeNames(options: AlternativeNames): Buffer | undefined {
-  const names = (options.dnsNames ?? []).map((dns) => derValue(NAME_TAG.dns, asciiName('DNS name', dns)))
-  for (const uri of options.uris ?? []) names.push(derValue(NAME_TAG.uri, asciiName('URI', uri)))
+  const names = (options.dnsNames ?? []).map((dns) => derValue(SAN_TAG.dns, asciiName('DNS name', dns)))
+  for (const uri of options.uris ?? []) names.push(derValue(SAN_TAG.uri, asciiName('URI', uri)))
   for (const ip of options.ipAddresses ?? []) {
     const bytes = ipToBytes(ip)
     if (!bytes)
       throw x509Error('X509_BAD_ARGUMENT', { argument: 'IP address', value: ip, reason: 'not a valid IP address' })
-    names.push(derValue(NAME_TAG.ip, bytes))
+    names.push(derValue(SAN_TAG.ip, bytes))
   }
   return names.length === 0 ? undefined : derSequence(...names)
 }
@@ -162,7 +162,7 @@ export interface CertificateBody {
 }
 
 /** Encodes the TBSCertificate, the part of a certificate that is signed. */
-export function certificateContent(body: CertificateBody, algorithm: Buffer): Buffer {
+export function encodeTbsCertificate(body: CertificateBody, algorithm: Buffer): Buffer {
   return derSequence(
     derValue(0xa0, derInteger(Buffer.from([2]))),
     derInteger(body.serial),
@@ -177,6 +177,6 @@ export function certificateContent(body: CertificateBody, algorithm: Buffer): Bu
 
 /** The certificate as PEM, signed by `signer`. */
 export function signCertificate(body: CertificateBody, signer: KeyObject, digest: SignatureDigest = 'sha256'): string {
-  const content = certificateContent(body, signatureAlgorithm(keyKind(signer), digest))
+  const content = encodeTbsCertificate(body, signatureAlgorithm(keyKind(signer), digest))
   return signedPem('CERTIFICATE', content, signer, digest)
 }

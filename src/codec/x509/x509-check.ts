@@ -54,7 +54,7 @@ function chainsTo(
 }
 
 /** Whether a DNS SAN, which may be a wildcard such as `*.server.dc1.consul`, matches a host name. */
-export function nameCovers(pattern: string, host: string): boolean {
+export function sanMatchesHost(pattern: string, host: string): boolean {
   const [a, b] = [pattern.toLowerCase(), host.toLowerCase()]
   if (a === b) return true
   return a.startsWith('*.') && b.includes('.') && b.slice(b.indexOf('.')) === a.slice(1)
@@ -88,7 +88,7 @@ export function checkTlsIdentity(identity: PemIdentity, check: IdentityCheck): C
     throw x509Error('X509_UNKNOWN_CA', { source, issuer: facts.issuer, ca: sources.ca })
   }
   for (const name of check.names ?? []) {
-    if (facts.dnsNames.some((pattern) => nameCovers(pattern, name))) continue
+    if (facts.dnsNames.some((pattern) => sanMatchesHost(pattern, name))) continue
     throw x509Error('X509_MISSING_NAME', { source, name, names: facts.dnsNames })
   }
   return facts

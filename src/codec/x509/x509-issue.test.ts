@@ -6,7 +6,7 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { DER_TAG, derItems } from './der.ts'
-import { certificateContent, distinguishedName, EMPTY_NAME, signatureAlgorithm } from './x509-build.ts'
+import { encodeTbsCertificate, distinguishedName, EMPTY_NAME, signatureAlgorithm } from './x509-build.ts'
 import {
   issueMeshCertificate,
   issueSelfSigned,
@@ -64,7 +64,7 @@ test('meshCertificateBody() is the recorded content of every root, intermediate,
     const body = meshCertificateBody(template, { subject: names.subject, keyId: names.subjectKeyId })
     const selfSigned = certificate.verify(certificate.publicKey)
     const digest = selfSigned ? selfSignatureDigest(certificate.publicKey) : 'sha256'
-    const made = certificateContent(body, signatureAlgorithm('ec', digest))
+    const made = encodeTbsCertificate(body, signatureAlgorithm('ec', digest))
     const content = derItems(derItems(certificate.raw)[0]?.content ?? Buffer.alloc(0))[0]?.whole
     assert.equal(made.toString('hex'), content?.toString('hex'), `serial ${certificate.serialNumber}`)
   }

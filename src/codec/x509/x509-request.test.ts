@@ -12,8 +12,8 @@ import { derItems } from './der.ts'
 import { pemText } from './x509-build.ts'
 import {
   createCertificateRequest,
-  MAX_REQUEST_CHARACTERS,
-  MAX_REQUEST_NAMES,
+  MAX_CSR_CHARACTERS,
+  MAX_CSR_SANS,
   parseCertificateRequest,
 } from './x509-request.ts'
 
@@ -116,10 +116,10 @@ test('parseCertificateRequest() rejects weak keys, unsupported curves, too many 
     codeOf(() => parseCertificateRequest(make('-newkey', 'ed25519'))),
     'X509_BAD_REQUEST',
   )
-  const uris = Array.from({ length: MAX_REQUEST_NAMES + 1 }, (_, index) => `spiffe://x/${index}`)
+  const uris = Array.from({ length: MAX_CSR_SANS + 1 }, (_, index) => `spiffe://x/${index}`)
   const many = createCertificateRequest({ key: p256(), uris })
   assert.throws(() => parseCertificateRequest(many), /more than 64 names/)
-  assert.throws(() => parseCertificateRequest('x'.repeat(MAX_REQUEST_CHARACTERS + 1)), /longer than/)
+  assert.throws(() => parseCertificateRequest('x'.repeat(MAX_CSR_CHARACTERS + 1)), /longer than/)
   assert.throws(() => parseCertificateRequest('zz'), { message: 'no PEM-encoded data found', status: 500 })
 })
 

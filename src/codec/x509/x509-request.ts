@@ -14,7 +14,7 @@ import {
   alternativeNames,
   EMPTY_NAME,
   extension,
-  NAME_TAG,
+  SAN_TAG,
   OID,
   SIGNATURE_OID,
   type SignatureDigest,
@@ -24,8 +24,8 @@ import { x509Error } from './x509-errors.ts'
 import { cryptoErrorMessage } from './x509-read.ts'
 
 /** Maximum length of a PEM CSR. A CSR with an 8192-bit RSA key has 3,000 characters. */
-export const MAX_REQUEST_CHARACTERS = 16_384
-export const MAX_REQUEST_NAMES = 64
+export const MAX_CSR_CHARACTERS = 16_384
+export const MAX_CSR_SANS = 64
 const MIN_RSA_BITS = 2048
 /** Maximum RSA key size in a CSR. Verifying a signature from a larger key is too expensive for one request. */
 const MAX_RSA_BITS = 8192
@@ -78,7 +78,7 @@ function invalidCsr(reason: string): HanseError {
 }
 
 function requestDer(text: string): Buffer {
-  if (text.length > MAX_REQUEST_CHARACTERS) throw invalidCsr(`it is longer than ${MAX_REQUEST_CHARACTERS} characters`)
+  if (text.length > MAX_CSR_CHARACTERS) throw invalidCsr(`it is longer than ${MAX_CSR_CHARACTERS} characters`)
   const match = /-----BEGIN (CERTIFICATE REQUEST|NEW CERTIFICATE REQUEST)-----([A-Za-z0-9+/=\s]+)-----END \1-----/.exec(
     text,
   )
@@ -138,16 +138,16 @@ interface RequestedNames {
 
 function addNames(wanted: RequestedNames, value: Buffer): void {
   const names = derItems(singleItem(value, DER_TAG.sequence, 'list of names'))
-  if (names.length > MAX_REQUEST_NAMES) throw invalidCsr(`it requests more than ${MAX_REQUEST_NAMES} names`)
+  if (names.length > MAX_CSR_SANS) throw invalidCsr(`it requests more than ${MAX_CSR_SANS} names`)
   for (const { tag, content } of names) {
     const text = content.toString('latin1')
     const printable = /^[\x21-\x7e]+$/.test(text)
-    if ((tag === NAME_TAG.uri || tag === NAME_TAG.dns) && !printable)
+    if ((tag === SAN_TAG.uri || tag === SAN_TAG.dns) && !printable)
       throw invalidCsr('it contains a name that is not printable ASCII')
-    if (tag === NAME_TAG.uri) wanted.uris.push(text)
-    else if (tag === NAME_TAG.dns) wanted.dnsNames.push(text)
+    if (tag === SAN_TAG.uri) wanted.uris.push(text)
+    else if (tag === SAN_TAG.dns) wanted.dnsNames.push(text)
     else {
-      const ip = tag === NAME_TAG.ip ? bytesToIp(content) : undefined
+      const ip = tag === SAN_TAG.ip ? bytesToIp(content) : undefined
       if (ip === undefined) wanted.otherNames++
       else wanted.ipAddresses.push(ip)
     }

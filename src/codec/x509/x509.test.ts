@@ -12,7 +12,7 @@ import { createServer, connect as tlsConnect } from 'node:tls'
 import { HanseError, ManualClock, seededRandom, systemClock } from '#base'
 import { derItems } from './der.ts'
 import { createCertificate, createCertificateAuthority } from './x509.ts'
-import { checkTlsIdentity, nameCovers } from './x509-check.ts'
+import { checkTlsIdentity, sanMatchesHost } from './x509-check.ts'
 import { signerFromPem } from './x509-issue.ts'
 import { certificatesFromPem, rawSubjectAndKeyIds, splitPem, summarizeCertificate } from './x509-read.ts'
 
@@ -222,11 +222,11 @@ test('checkTlsIdentity() accepts a valid identity and reports each kind of probl
   assert.equal(check({}, { names: ['server.dc2.consul'] }), 'X509_MISSING_NAME')
 })
 
-test('nameCovers() matches a wildcard against exactly one label', () => {
-  assert.ok(nameCovers('*.server.dc1.consul', 's1.server.dc1.consul'))
-  assert.ok(nameCovers('Server.dc1.consul', 'server.DC1.consul'))
-  assert.ok(!nameCovers('*.server.dc1.consul', 'server.dc1.consul'))
-  assert.ok(!nameCovers('*.server.dc1.consul', 'a.b.server.dc1.consul'))
+test('sanMatchesHost() matches a wildcard against exactly one label', () => {
+  assert.ok(sanMatchesHost('*.server.dc1.consul', 's1.server.dc1.consul'))
+  assert.ok(sanMatchesHost('Server.dc1.consul', 'server.DC1.consul'))
+  assert.ok(!sanMatchesHost('*.server.dc1.consul', 'server.dc1.consul'))
+  assert.ok(!sanMatchesHost('*.server.dc1.consul', 'a.b.server.dc1.consul'))
 })
 
 test('splitPem() finds every block of a chain and skips other text', () => {

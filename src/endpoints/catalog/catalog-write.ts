@@ -39,7 +39,7 @@ export const register = writeOperation({
     look((tx) => authorizeCatalogRegistration(permissions, args, tx)),
   async run(context, args) {
     checkNode(args)
-    const service = args.Service === null ? undefined : completeService(args.Service)
+    const service = args.Service === null ? undefined : normalizeServiceRegistration(args.Service)
     const checks = completeChecks(args)
     await context.state.write((tx) => {
       authorizeCatalogRegistration(context.permissions, args, tx)
@@ -81,7 +81,7 @@ function runeName(character: string): string {
 }
 
 /** Validates a service registration and fills in the default ID and weights. */
-export function completeService(service: NodeService): NodeService {
+export function normalizeServiceRegistration(service: NodeService): NodeService {
   if (service.Service === '') {
     throw invalid('Must provide service name (Service.Service) when service ID is provided')
   }
@@ -122,11 +122,11 @@ function completeChecks(args: RegisterRequest): readonly HealthCheck[] {
       `Cannot register node "${args.Node}": ${given.length} checks are given and the limit is ${MAX_CHECKS_PER_REQUEST}`,
     )
   }
-  return given.map((check) => completeCheck(check, args.Node))
+  return given.map((check) => normalizeCheckRegistration(check, args.Node))
 }
 
 /** Validates a health check registration and fills in the default ID, node and status. */
-export function completeCheck(check: HealthCheck, node: string): HealthCheck {
+export function normalizeCheckRegistration(check: HealthCheck, node: string): HealthCheck {
   const CheckID = check.CheckID === '' ? check.Name : check.CheckID
   if (CheckID === '') throw invalid(`Cannot register check of node "${node}": it has neither CheckID nor Name`)
   if (check.Node !== '' && check.Node.toLowerCase() !== node.toLowerCase()) {

@@ -28,7 +28,7 @@ import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
 import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
+import { filtered, hasMetadata, nearestFirst, createTagMatcher } from '../selection.ts'
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
@@ -142,7 +142,7 @@ export const serviceNodes = readOperation({
   reach: (args, permissions) =>
     args.ServiceName === '' ? catalogReadCoverage(permissions) : serviceReadCoverage(args, permissions),
   select(reply, args, context) {
-    const hasTags = tagTest(args)
+    const hasTags = createTagMatcher(args)
     const instances = (reply.ServiceNodes ?? [])
       .filter(({ NodeMeta }) => hasMetadata(args.NodeMetaFilters, NodeMeta))
       .filter(({ ServiceTags }) => hasTags(ServiceTags))

@@ -22,7 +22,7 @@ import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
-import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
+import { filtered, hasMetadata, nearestFirst, createTagMatcher } from '../selection.ts'
 import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */
@@ -44,7 +44,7 @@ export const serviceNodes = readOperation({
   },
   reach: serviceReadCoverage,
   select(reply, args, context) {
-    const hasTags = tagTest(args)
+    const hasTags = createTagMatcher(args)
     const isHealthy = healthTest(args.HealthFilterType)
     const wanted = (reply.Nodes ?? []).filter(
       ({ Node, Service, Checks }) =>

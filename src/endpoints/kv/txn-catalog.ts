@@ -4,7 +4,7 @@
  */
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { checkNode, checkProxy, completeCheck, completeService, writeNode } from '../catalog/catalog-write.ts'
+import { checkNode, checkProxy, normalizeCheckRegistration, normalizeServiceRegistration, writeNode } from '../catalog/catalog-write.ts'
 import {
   authorizeDeregistration,
   authorizeRegistration,
@@ -95,7 +95,7 @@ export function writeService(tx: WriteTx, op: TxnServiceOp, { permissions, datac
     tx.deleteService(op.Node, id)
     return []
   }
-  const service = completeService(op.Service)
+  const service = normalizeServiceRegistration(op.Service)
   checkProxy(service, known, datacenter)
   tx.putService(op.Node, withAllocatedVirtualIps(tx, service))
   const written = tx.services.get(op.Node, id)
@@ -139,7 +139,7 @@ export function writeCheck(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnCont
     tx.deleteCheck(Node, id)
     return []
   }
-  tx.putCheck(completeCheck(op.Check, Node))
+  tx.putCheck(normalizeCheckRegistration(op.Check, Node))
   const written = tx.checks.get(Node, id)
   return written === undefined ? [] : [{ Check: written }]
 }

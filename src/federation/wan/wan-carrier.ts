@@ -20,7 +20,7 @@ const STREAM_ALPN = 'consul/wan-gossip/stream'
 
 /** Maximum number of packets queued per destination while dialing; the oldest is dropped first. */
 export const MAX_QUEUED_PACKETS = 256
-export const IDLE_MS = 120_000
+export const PACKET_CONNECTION_IDLE_TIMEOUT_MS = 120_000
 /** After a failed dial, packets to that node are dropped for this long instead of each triggering a dial. */
 export const RETRY_AFTER_MS = 500
 /** Backpressure limit: packets are dropped while a connection's write buffer is larger than this. */
@@ -50,7 +50,7 @@ export class GatewayWanCarrier implements WanCarrier {
 
   constructor(dependencies: CarrierDependencies) {
     this.#dependencies = dependencies
-    this.#sweep = dependencies.clock.every(IDLE_MS / 4, () => this.#closeIdle())
+    this.#sweep = dependencies.clock.every(PACKET_CONNECTION_IDLE_TIMEOUT_MS / 4, () => this.#closeIdle())
   }
 
   sendPacket(node: string, datacenter: string, bytes: Uint8Array): void {
@@ -135,7 +135,7 @@ export class GatewayWanCarrier implements WanCarrier {
   }
 
   #closeIdle(): void {
-    const oldest = this.#dependencies.clock.nowMs() - IDLE_MS
+    const oldest = this.#dependencies.clock.nowMs() - PACKET_CONNECTION_IDLE_TIMEOUT_MS
     for (const [key, lane] of this.#lanes) {
       if (lane.dialing || lane.lastUsedMs > oldest) continue
       lane.stream?.destroy()

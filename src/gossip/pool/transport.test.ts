@@ -6,7 +6,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { networksOf } from '#base'
+import { createCidrMatcher } from '#base'
 import { Transport } from './transport.ts'
 
 test('traffic from outside the allowed networks is dropped before it is read', async () => {
@@ -17,7 +17,7 @@ test('traffic from outside the allowed networks is dropped before it is read', a
     if (taken.length === 2) resolve()
   }
   const transport = await Transport.open(
-    { pool: 'LAN', bindAddress: '127.0.0.1', bindPort: 0, allowed: networksOf(['127.0.0.1/32']) },
+    { pool: 'LAN', bindAddress: '127.0.0.1', bindPort: 0, allowed: createCidrMatcher(['127.0.0.1/32']) },
     {
       datagram: (_, address) => take(`datagram ${address}`),
       stream: (_, address) => take(`stream ${address.replace(/:\d+$/, '')}`),

@@ -5,7 +5,7 @@
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { connect, createServer, isIPv4, isIPv6, type Server, type Socket } from 'node:net'
-import { codeOf, formatHostPort, type InNetworks, messageOf } from '#base'
+import { codeOf, formatHostPort, type CidrMatcher, messageOf } from '#base'
 import { gossipError } from '../errors.ts'
 
 /** Kernel receive buffer, which holds packets while the thread is busy. */
@@ -24,7 +24,7 @@ export interface TransportOptions {
   readonly bindAddress: string
   readonly bindPort: number
   /** The networks from which traffic is accepted. If absent, all traffic is accepted. */
-  readonly allowed?: InNetworks | undefined
+  readonly allowed?: CidrMatcher | undefined
 }
 
 export class Transport {
@@ -34,7 +34,7 @@ export class Transport {
   readonly #sockets = new Set<Socket>()
   #closed = false
 
-  private constructor(udp: UdpSocket, tcp: Server, allowed: InNetworks | undefined, handlers: TransportHandlers) {
+  private constructor(udp: UdpSocket, tcp: Server, allowed: CidrMatcher | undefined, handlers: TransportHandlers) {
     this.#udp = udp
     this.#tcp = tcp
     this.port = udp.address().port

@@ -16,7 +16,7 @@ export interface Coordinate {
   readonly Height: number
 }
 
-export const DIMENSIONS = 8
+export const COORDINATE_DIMENSIONS = 8
 const ERROR_MAX = 1.5
 const CE = 0.25
 const CC = 0.25
@@ -32,13 +32,13 @@ const MAX_LATENCY_PEERS = 10_000
 
 /** The initial coordinate of every node. */
 export function originCoordinate(): Coordinate {
-  return { Vec: Array<number>(DIMENSIONS).fill(0), Error: ERROR_MAX, Adjustment: 0, Height: HEIGHT_MIN }
+  return { Vec: Array<number>(COORDINATE_DIMENSIONS).fill(0), Error: ERROR_MAX, Adjustment: 0, Height: HEIGHT_MIN }
 }
 
 /** Validates a peer's coordinate: it must have the right number of dimensions, and only finite numbers. */
 export function isValidCoordinate(c: Coordinate): boolean {
   return (
-    c.Vec.length === DIMENSIONS &&
+    c.Vec.length === COORDINATE_DIMENSIONS &&
     c.Vec.every(Number.isFinite) &&
     Number.isFinite(c.Error) &&
     Number.isFinite(c.Adjustment) &&

@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/gossip.md §10, §11, §15.
  */
-import { bytesToIp, formatHostPort, type InNetworks } from '#base'
+import { bytesToIp, formatHostPort, type CidrMatcher } from '#base'
 import { decode } from '#codec'
 import { aliveLine, notAliveLine } from '../pool/known-members.ts'
 import { Mismatches } from '../pool/mismatches.ts'
@@ -51,7 +51,7 @@ export interface SerfOptions extends SwimOptions {
    */
   readonly streamPingAllowed: (name: string) => boolean
   /** The networks that members' addresses must be in. If absent, all addresses are allowed. */
-  readonly allowed?: InNetworks | undefined
+  readonly allowed?: CidrMatcher | undefined
 }
 
 export class Serf implements SwimDelegate {

@@ -26,7 +26,7 @@ const CIPHERS: Readonly<Record<number, GossipKey['cipher']>> = {
 }
 
 /** The error text that clients see for a key of an invalid size. */
-export const KEY_SIZE_TEXT = 'key size must be 16, 24 or 32 bytes'
+export const INVALID_KEY_SIZE_MESSAGE = 'key size must be 16, 24 or 32 bytes'
 
 /**
  * Creates a key from raw bytes. The key length selects AES-128, AES-192 or AES-256.
@@ -34,7 +34,7 @@ export const KEY_SIZE_TEXT = 'key size must be 16, 24 or 32 bytes'
  */
 export function gossipKey(bytes: Uint8Array): GossipKey {
   const cipher = CIPHERS[bytes.length]
-  if (cipher === undefined) throw gossipError('GOSSIP_KEY', { reason: KEY_SIZE_TEXT })
+  if (cipher === undefined) throw gossipError('GOSSIP_KEY', { reason: INVALID_KEY_SIZE_MESSAGE })
   const copy = Buffer.from(bytes)
   return { bytes: copy, base64: copy.toString('base64'), object: createSecretKey(copy), cipher }
 }
@@ -77,7 +77,7 @@ export class Keyring {
   }
 
   install(bytes: Uint8Array): KeyringChange {
-    if (CIPHERS[bytes.length] === undefined) return { ok: false, error: KEY_SIZE_TEXT }
+    if (CIPHERS[bytes.length] === undefined) return { ok: false, error: INVALID_KEY_SIZE_MESSAGE }
     const key = gossipKey(bytes)
     if (this.#keys.some((held) => held.base64 === key.base64)) return { ok: true, changed: false }
     if (this.#keys.length >= MAX_KEYS) return { ok: false, error: `the keyring is full: it holds ${MAX_KEYS} keys` }

@@ -36,8 +36,8 @@ export const MAX_STREAM_PLAIN_BYTES = 64 * 1024 * 1024
 /** Maximum number of node records in one push/pull. */
 export const MAX_PUSH_PULL_NODES = 100_000
 
-export const TEXT_REMOTE_ENCRYPTED = 'Remote state is encrypted and encryption is not configured'
-export const TEXT_REMOTE_UNENCRYPTED = 'Encryption is configured but remote state is not encrypted'
+export const REMOTE_ENCRYPTED_MESSAGE = 'Remote state is encrypted and encryption is not configured'
+export const REMOTE_UNENCRYPTED_MESSAGE = 'Encryption is configured but remote state is not encrypted'
 
 const FRAME_HEADER_BYTES = 5
 
@@ -176,7 +176,7 @@ export class StreamReader {
     }
     if (this.#layers.keyring) {
       this.problem = 'encryption-missing-there'
-      throw gossipError('GOSSIP_STREAM', { reason: TEXT_REMOTE_UNENCRYPTED })
+      throw gossipError('GOSSIP_STREAM', { reason: REMOTE_UNENCRYPTED_MESSAGE })
     }
     return whenComplete(() => this.#decompressed(bytes))
   }
@@ -184,7 +184,7 @@ export class StreamReader {
   #decrypt(bytes: Buffer): Buffer | undefined {
     if (!this.#layers.keyring) {
       this.problem = 'encryption-missing-here'
-      throw gossipError('GOSSIP_STREAM', { reason: TEXT_REMOTE_ENCRYPTED })
+      throw gossipError('GOSSIP_STREAM', { reason: REMOTE_ENCRYPTED_MESSAGE })
     }
     if (bytes.length < FRAME_HEADER_BYTES) return undefined
     const length = bytes.readUInt32BE(1)

@@ -5,7 +5,7 @@
  * way (fail closed), since newer Gateway API versions add more. Fields that restrict nothing are ignored and reported
  * in the status.
  */
-import { networksOf } from '#base'
+import { createCidrMatcher } from '#base'
 import type { Gateway, GatewayListener, Route } from './objects.ts'
 
 /**
@@ -136,7 +136,7 @@ export function unsupportedListenerFields(listener: GatewayListener): Unsupporte
 export const unsupportedRouteFields = (kind: keyof typeof ROUTES, { spec }: Route): UnsupportedFields =>
   unlisted(spec, ROUTES[kind], 'spec')
 
-const isPrivate = networksOf([
+const isPrivate = createCidrMatcher([
   '10.0.0.0/8',
   '172.16.0.0/12',
   '192.168.0.0/16',
