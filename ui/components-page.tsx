@@ -2,7 +2,14 @@
  * A gallery of all UI components on one page, for UI development and tests.
  */
 import { useState } from 'preact/hooks'
-import { EXAMPLE_DISCOVERY_CHAIN, EXAMPLE_COORDINATES, EXAMPLE_CALLS, EXAMPLE_FAILURES, exampleTargetHealth, LONG_NAME } from './examples.ts'
+import {
+  EXAMPLE_CALLS,
+  EXAMPLE_COORDINATES,
+  EXAMPLE_DISCOVERY_CHAIN,
+  EXAMPLE_FAILURES,
+  exampleTargetHealth,
+  LONG_NAME,
+} from './examples.ts'
 import { RoundTripChart } from './nodes/round-trips.tsx'
 import { Code, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'

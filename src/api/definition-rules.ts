@@ -81,7 +81,8 @@ function typeProblem(check: AgentCheckType): string | undefined {
     return 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks'
   }
   if (check.DockerContainerID !== '' && !isScript(check)) return 'Args must be given for Docker checks'
-  if (check.OSService !== '' && !UNIT_NAME.test(check.OSService)) return 'OSService must be the name of a service (a systemd unit)'
+  if (check.OSService !== '' && !UNIT_NAME.test(check.OSService))
+    return 'OSService must be the name of a service (a systemd unit)'
   return !isPeriodic && !isAlias && check.TTL <= 0 ? 'TTL must be > 0 for TTL checks' : undefined
 }
 

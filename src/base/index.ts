@@ -45,7 +45,7 @@ export {
   silentLogger,
 } from './log.ts'
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
-export { type CidrMatcher, isCidr, createCidrMatcher } from './networks.ts'
+export { type CidrMatcher, createCidrMatcher, isCidr } from './networks.ts'
 export { Pause } from './pause.ts'
 export { CORES, eventLoopUtilization, openFileLimit, ProcessUsage, residentBytes } from './process-use.ts'
 export { FirstBytes, killGroupOnExit, type ProgramExit, runProgram } from './program.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isCidr, createCidrMatcher } from './networks.ts'
+import { createCidrMatcher, isCidr } from './networks.ts'
 
 test('isCidr() accepts only an address with a prefix length', () => {
   for (const text of ['10.0.0.0/8', '0.0.0.0/0', 'fd00::/8', '::/0', '1.2.3.4/32']) assert.ok(isCidr(text), text)

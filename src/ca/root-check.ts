@@ -38,7 +38,8 @@ function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const wanted = `spiffe://${use.trustDomain}`
-  if (uris[0] !== undefined && uris[0] !== wanted) return `is for "${uris[0]}", but this federation has the trust domain "${wanted}"`
+  if (uris[0] !== undefined && uris[0] !== wanted)
+    return `is for "${uris[0]}", but this federation has the trust domain "${wanted}"`
   if (notAfterMs <= use.nowMs) return `expired at ${timeText(notAfterMs)}`
   if (notBeforeMs > use.nowMs + CLOCK_SKEW_MS) return `is not valid before ${timeText(notBeforeMs)}`
   const inPrimary = chainProblem([trialLeaf(root, use)], certificate)

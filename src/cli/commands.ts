@@ -186,7 +186,8 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
   'federation follow-primary': {
-    summary: 'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
+    summary:
+      'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
     load: () => import('./federation/follow-primary.ts'),
   },
   'federation import': {

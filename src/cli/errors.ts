@@ -116,7 +116,8 @@ export const cliError = errorTable({
   LOCK_CONFLICT: {
     status: 409,
     message: ({ key, reason }: { key: string; reason: string }) => `Failed to lock "${key}": ${reason}`,
-    hint: () => 'all clients that lock the same prefix must use the same -n, and the prefix must not be used for anything else',
+    hint: () =>
+      'all clients that lock the same prefix must use the same -n, and the prefix must not be used for anything else',
   },
   INPUT_TOO_LARGE: {
     status: 400,

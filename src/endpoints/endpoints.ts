@@ -40,8 +40,8 @@ import { PrimaryVerifier } from './primary-verifier.ts'
 import { sourceNodeOf } from './query-key.ts'
 import {
   authorizeServerOnlyCall,
-  forwardingTarget,
   createLeaderForwarder,
+  forwardingTarget,
   type RoutingContext,
   rejectMisdirectedPrimaryCall,
 } from './routing.ts'
@@ -394,7 +394,9 @@ export class Endpoints {
       own: false,
     })
     if (verified === undefined)
-      throw endpointError('TOKEN_NOT_CHECKED', { reason: 'the responding cluster is not the primary that this datacenter replicated from' })
+      throw endpointError('TOKEN_NOT_CHECKED', {
+        reason: 'the responding cluster is not the primary that this datacenter replicated from',
+      })
     return verified.bytes
   }
 

@@ -55,7 +55,8 @@ export const endpointError = errorTable({
     status: 409,
     message: ({ primary }: { primary: string }) =>
       `Cannot follow primary "${primary}" yet: its data set has changed since the command was issued`,
-    hint: () => 'check whether the primary has lost its data; to replicate from this primary anyway, repeat the command',
+    hint: () =>
+      'check whether the primary has lost its data; to replicate from this primary anyway, repeat the command',
   },
   PRIMARY_REFUSES: {
     status: 403,

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import {
   collectWhenIdle,
+  createCidrMatcher,
   formatHostPort,
   HanseError,
   messageOf,
-  createCidrMatcher,
   ownHeap,
   surviveUncaughtErrors,
   systemClock,

@@ -55,7 +55,8 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial) => `cannot connect to ${to(facts)}: connection refused`,
-    hint: () => "nothing is listening at that address: compare the address with the server's or gateway's listen address",
+    hint: () =>
+      "nothing is listening at that address: compare the address with the server's or gateway's listen address",
   },
   DIAL_TIMEOUT: {
     status: 500,

@@ -33,7 +33,8 @@ export const proxyError = errorTable({
     status: 400,
     message: ({ path, mode }: { path: string; mode: string }) =>
       `Cannot listen on Unix socket "${path}": mode "${mode}" is not three or four octal digits`,
-    hint: () => 'correct the local_bind_socket_mode of the upstream; for example, "0600" restricts the socket to its owner',
+    hint: () =>
+      'correct the local_bind_socket_mode of the upstream; for example, "0600" restricts the socket to its owner',
   },
   SIDECAR_NO_ENDPOINT: {
     status: 502,

@@ -223,11 +223,14 @@ export class StoreFollower {
       if (!ok) return
     }
     for (const { what, from, to } of renamed) {
-      log.warn('two names are now treated as equal, so one was given a numeric suffix: remove or rename the object with the suffix', {
-        what,
-        from,
-        to,
-      })
+      log.warn(
+        'two names are now treated as equal, so one was given a numeric suffix: remove or rename the object with the suffix',
+        {
+          what,
+          from,
+          to,
+        },
+      )
     }
   }
 

@@ -86,7 +86,8 @@ export const storeError = errorTable({
   STORE_FAILED: {
     status: 500,
     message: (facts: PathErrorFacts) => `Cannot write store "${facts.path}": ${facts.reason}`,
-    hint: () => 'Check the disk, then restart the server; reads continue until the restart, and no acknowledged write is lost',
+    hint: () =>
+      'Check the disk, then restart the server; reads continue until the restart, and no acknowledged write is lost',
   },
   STORE_UNREACHABLE: {
     status: 500,

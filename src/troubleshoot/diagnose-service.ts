@@ -161,7 +161,7 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
 function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
   const id = Service?.Proxy.DestinationServiceID || name
   return broken('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
-    Hint: "start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration",
+    Hint: 'start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration',
     Command: startCommand(id),
   })
 }

@@ -18,9 +18,13 @@ export const ACL_KEYS: KeyTable = {
       'What a secondary does when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
       { default: 'extend-cache' },
     ),
-    token_ttl: used('duration', 'How long a token resolved by the primary is cached in a secondary, together with the token’s policies and roles', {
-      default: 30_000,
-    }),
+    token_ttl: used(
+      'duration',
+      'How long a token resolved by the primary is cached in a secondary, together with the token’s policies and roles',
+      {
+        default: 30_000,
+      },
+    ),
     policy_ttl: used(
       'duration',
       'Cache TTL for policies. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',

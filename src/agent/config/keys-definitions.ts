@@ -23,7 +23,10 @@ export const CHECK_KEYS: KeyTable = {
   disable_redirects: used('bool', 'Do not follow redirects', { default: false }),
   tcp: used('string', '`host:port` to connect to'),
   tcp_use_tls: used('bool', 'Use TLS for the TCP check', { default: false }),
-  udp: used('string', '`host:port` to send a datagram to; critical only if the port is refused (ICMP port unreachable) or the datagram cannot be sent'),
+  udp: used(
+    'string',
+    '`host:port` to send a datagram to; critical only if the port is refused (ICMP port unreachable) or the datagram cannot be sent',
+  ),
   grpc: used('string', '`host:port` or `host:port/service` to query with the gRPC health checking protocol'),
   grpc_use_tls: used('bool', 'Use TLS for the gRPC check', { default: false }),
   h2ping: used('string', '`host:port` that must respond to an HTTP/2 PING'),
@@ -73,7 +76,10 @@ const UPSTREAM_KEYS: KeyTable = {
   destination_namespace: used('string', 'Namespace of the destination'),
   destination_partition: used('string', 'Partition of the destination'),
   destination_peer: used('string', 'Peer that exports the destination'),
-  destination_port: used('string', 'Named port of the destination; if omitted, the service is called without selecting a port'),
+  destination_port: used(
+    'string',
+    'Named port of the destination; if omitted, the service is called without selecting a port',
+  ),
   datacenter: used('string', 'Datacenter of the destination; if omitted, the local datacenter'),
   local_bind_address: used('string', 'Local address on which the proxy listens for this upstream', {
     default: '127.0.0.1',

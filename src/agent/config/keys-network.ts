@@ -142,7 +142,8 @@ export const ADDRESS_KEYS: KeyTable = {
     },
   ),
   advertise_addr: used('string', 'Address advertised to other members of the datacenter', {
-    unset: 'bind_addr. If bind_addr is 0.0.0.0, the first private IPv4 address; if bind_addr is ::, the first public IPv6 address',
+    unset:
+      'bind_addr. If bind_addr is 0.0.0.0, the first private IPv4 address; if bind_addr is ::, the first public IPv6 address',
   }),
   advertise_addr_wan: used('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
   translate_wan_addrs: used(

@@ -228,9 +228,13 @@ const CHECK_SETTINGS: KeyTable = {
     'Also allow script checks registered through the HTTP API. Anyone who can register a check can then run arbitrary commands as the agent’s user',
     { default: false },
   ),
-  enable_agent_tls_for_checks: used('bool', 'Make health checks that use TLS present the `tls.internal_rpc` certificate and trust the `tls.internal_rpc` CA', {
-    default: false,
-  }),
+  enable_agent_tls_for_checks: used(
+    'bool',
+    'Make health checks that use TLS present the `tls.internal_rpc` certificate and trust the `tls.internal_rpc` CA',
+    {
+      default: false,
+    },
+  ),
   discard_check_output: used('bool', 'Do not store check output', { default: false, reload: true }),
 }
 

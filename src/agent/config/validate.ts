@@ -198,7 +198,8 @@ function validateFederation(rules: ValidationContext): void {
       `"${config.nodeName}" must not contain "." when ${flag.replaceAll('"', '')} is set, because mesh gateways route by node name`,
     )
   }
-  if (config.ports.serfWan === -1) conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled, but WAN federation requires it')
+  if (config.ports.serfWan === -1)
+    conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled, but WAN federation requires it')
   if (!isPrimary && config.primaryGateways.length === 0) {
     warnings.push(
       `"primary_gateways" is empty: datacenter "${config.datacenter}" cannot find its primary "${config.primaryDatacenter}"`,

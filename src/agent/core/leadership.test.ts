@@ -48,7 +48,8 @@ test('the lease holder string round-trips the name, ID and address, for any name
   for (const each of [server('s1'), server('a name'), { ...server('s1'), address: '[::1]:8300' }]) {
     assert.deepEqual(parseLeaseHolder(formatLeaseHolder(each)), each)
   }
-  for (const text of ['', 's1', '127.0.0.1 id s1', '127.0.0.1:8300 id ']) assert.equal(parseLeaseHolder(text), undefined)
+  for (const text of ['', 's1', '127.0.0.1 id s1', '127.0.0.1:8300 id '])
+    assert.equal(parseLeaseHolder(text), undefined)
 })
 
 test('a single server becomes leader at startup and starts its leader tasks in order', async (context) => {

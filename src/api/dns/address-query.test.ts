@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { parseAddressResponse, encodeAddressQuery } from './address-query.ts'
+import { encodeAddressQuery, parseAddressResponse } from './address-query.ts'
 import { TYPE, wireName } from './message.ts'
 
 interface Packet {

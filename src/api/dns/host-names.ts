@@ -5,7 +5,7 @@
  * Names in our own domains are resolved locally, and other names through the recursors.
  */
 import { type Random, shuffled } from '#base'
-import { type AddressResponse, parseAddressResponse, encodeAddressQuery } from './address-query.ts'
+import { type AddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
 import { type Resolution, type Unit, unitOf } from './resolution.ts'

@@ -8,13 +8,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import {
-  type Clock,
-  HanseError,
   type CidrMatcher,
+  type Clock,
+  createCidrMatcher,
+  HanseError,
   type Logger,
   type Metrics,
   messageOf,
-  createCidrMatcher,
   type Random,
 } from '#base'
 import { endpointError } from '#endpoints'

@@ -35,7 +35,9 @@ export async function xdsServer(
   const text = flags.string('grpc-addr') ?? (env.CONSUL_GRPC_ADDR || undefined)
   const ownRoots = grpcRoots(context)
   const { at, secure } =
-    text === undefined ? await fetchAgentGrpcPort(agent, http, context.warn) : parseGrpcAddress(text, ownRoots !== undefined)
+    text === undefined
+      ? await fetchAgentGrpcPort(agent, http, context.warn)
+      : parseGrpcAddress(text, ownRoots !== undefined)
   const token = http.token ?? ''
   if (!secure) return { at, token }
   const roots = ownRoots ?? http.tls?.caPem

@@ -6,7 +6,7 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { DER_TAG, derItems } from './der.ts'
-import { encodeTbsCertificate, distinguishedName, EMPTY_NAME, signatureAlgorithm } from './x509-build.ts'
+import { distinguishedName, EMPTY_NAME, encodeTbsCertificate, signatureAlgorithm } from './x509-build.ts'
 import {
   issueMeshCertificate,
   issueSelfSigned,

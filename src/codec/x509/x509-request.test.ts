@@ -10,12 +10,7 @@ import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { derItems } from './der.ts'
 import { pemText } from './x509-build.ts'
-import {
-  createCertificateRequest,
-  MAX_CSR_CHARACTERS,
-  MAX_CSR_SANS,
-  parseCertificateRequest,
-} from './x509-request.ts'
+import { createCertificateRequest, MAX_CSR_CHARACTERS, MAX_CSR_SANS, parseCertificateRequest } from './x509-request.ts'
 
 interface Entry {
   readonly name: string

@@ -28,7 +28,7 @@ import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
 import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { filtered, hasMetadata, nearestFirst, createTagMatcher } from '../selection.ts'
+import { createTagMatcher, filtered, hasMetadata, nearestFirst } from '../selection.ts'
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'

@@ -22,7 +22,7 @@ import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
-import { filtered, hasMetadata, nearestFirst, createTagMatcher } from '../selection.ts'
+import { createTagMatcher, filtered, hasMetadata, nearestFirst } from '../selection.ts'
 import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */

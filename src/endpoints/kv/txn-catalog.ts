@@ -4,7 +4,13 @@
  */
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { checkNode, checkProxy, normalizeCheckRegistration, normalizeServiceRegistration, writeNode } from '../catalog/catalog-write.ts'
+import {
+  checkNode,
+  checkProxy,
+  normalizeCheckRegistration,
+  normalizeServiceRegistration,
+  writeNode,
+} from '../catalog/catalog-write.ts'
 import {
   authorizeDeregistration,
   authorizeRegistration,

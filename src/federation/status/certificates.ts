@@ -48,7 +48,8 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   },
   leaf: {
     title: 'Service certificate',
-    hint: () => "the certificate should have been renewed automatically: check this agent's log for leaf certificate signing errors",
+    hint: () =>
+      "the certificate should have been renewed automatically: check this agent's log for leaf certificate signing errors",
   },
   server: {
     title: 'Server certificate (setting "cert_file")',

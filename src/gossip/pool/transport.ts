@@ -5,7 +5,7 @@
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { connect, createServer, isIPv4, isIPv6, type Server, type Socket } from 'node:net'
-import { codeOf, formatHostPort, type CidrMatcher, messageOf } from '#base'
+import { type CidrMatcher, codeOf, formatHostPort, messageOf } from '#base'
 import { gossipError } from '../errors.ts'
 
 /** Kernel receive buffer, which holds packets while the thread is busy. */

@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/gossip.md §10, §11, §15.
  */
-import { bytesToIp, formatHostPort, type CidrMatcher } from '#base'
+import { bytesToIp, type CidrMatcher, formatHostPort } from '#base'
 import { decode } from '#codec'
 import { aliveLine, notAliveLine } from '../pool/known-members.ts'
 import { Mismatches } from '../pool/mismatches.ts'

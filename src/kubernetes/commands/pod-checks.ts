@@ -143,7 +143,10 @@ async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools)
       return finding('but its namespace is excluded', 'see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
     }
     if (namespace === settings.namespace && app === 'consul') {
-      return finding('but has the "app" label that excludes the pods of the Helm release from injection', 'change the "app" label of the pod, or run the pod in another namespace')
+      return finding(
+        'but has the "app" label that excludes the pods of the Helm release from injection',
+        'change the "app" label of the pod, or run the pod in another namespace',
+      )
     }
     return finding('but was created while the injector was unavailable', RESTART_HINT)
   })

@@ -74,7 +74,9 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
     await tools.kubectl(['delete', ...left])
     print(`Deleted:\n  ${left.join('\n  ')}`)
   } else if (left.length > 0) {
-    print(`Retained, with all data, keys and custom resources; a new installation with the same name reuses these objects:`)
+    print(
+      `Retained, with all data, keys and custom resources; a new installation with the same name reuses these objects:`,
+    )
     print(`  ${left.join('\n  ')}\nTo delete them as well, run the same command with -delete-data`)
   }
   if (secrets.others.length === 0) return

@@ -51,9 +51,12 @@ export async function reconcileGossipKey(
   if (inUse === undefined || inUse === held) return
   if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived: isSecondary(settings) })
   await write(inUse)
-  log.info('restored the gossip key in its Secret: the stored key was missing or differed from the key that the servers use', {
-    secret,
-  })
+  log.info(
+    'restored the gossip key in its Secret: the stored key was missing or differed from the key that the servers use',
+    {
+      secret,
+    },
+  )
 }
 
 /**

@@ -33,7 +33,11 @@ export async function listenWhenAvailable(
       // The host does not have the address, which is usual behind a load balancer or NAT.
       const isAbsent = error instanceof Error && codeOf(error.cause) === 'EADDRNOTAVAIL'
       if (reason !== logged) {
-        if (isAbsent) log.info('this host does not have the address; the gateway binds it once the address is assigned to the host', { address })
+        if (isAbsent)
+          log.info(
+            'this host does not have the address; the gateway binds it once the address is assigned to the host',
+            { address },
+          )
         else log.warn('cannot listen on the address, retrying', { address, error: reason })
       }
       logged = reason
