@@ -69,7 +69,7 @@ export const EXAMPLE_DISCOVERY_CHAIN: DiscoveryChain = {
   },
 }
 
-/** Nodes at increasing distances from the first. */
+/** Network coordinates of sample nodes, at increasing distances from the first node. */
 export const EXAMPLE_COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node, index) => ({
   Node,
   Coord: { Vec: [0.001 * index ** 2], Adjustment: 0, Height: 0.0001 },

@@ -39,7 +39,7 @@ export interface FederationOptions {
   readonly domain: string
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
-  /** Whether federation through mesh gateways is enabled; without it there are no other datacenters. */
+  /** Whether federation through mesh gateways is enabled. If it is disabled, this server knows no other datacenters. */
   readonly enabled: boolean
 }
 
@@ -48,7 +48,7 @@ export interface FederationDependencies {
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
   readonly state: State
-  /** Sorted by expiry, earliest first. */
+  /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
   readonly clock: Clock
   readonly random: Random
@@ -153,7 +153,7 @@ export class Federation {
     this.#wake()
   }
 
-  /** In a secondary, first fetches the replication status from the leader. */
+  /** Returns this server's federation status. In a secondary, first fetches the replication status from the leader. */
   async #status(): Promise<FederationStatus> {
     const endpoints = this.#endpoints
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
@@ -338,7 +338,7 @@ export class Federation {
     return this.#replicators.aclStatus
   }
 
-  /** Restarts replication from scratch after the token has changed. */
+  /** Forces a full resync of replication. Called after the replication token has changed. */
   retryReplication(): void {
     this.#replicators.resync()
   }
@@ -385,7 +385,10 @@ export class Federation {
     this.#stops.push(() => rejoin.stop())
   }
 
-  /** Whether the state belongs to another secondary that has gateways. The primary is joined separately. */
+  /**
+   * Whether a federation state belongs to another secondary that has mesh gateways. The primary is excluded, because it
+   * is joined to the WAN pool separately.
+   */
   #isOther({ Datacenter, MeshGateways }: FederationState): boolean {
     const { datacenter, primaryDatacenter } = this.#options
     return Datacenter !== datacenter && Datacenter !== primaryDatacenter && (MeshGateways?.length ?? 0) > 0

@@ -1,5 +1,5 @@
 /**
- * Read-only details of a token, policy or role, and the tokens and roles that use it.
+ * Read-only details of a token, policy or role. For a policy or role, also lists the tokens and roles that link to it.
  */
 import { useState } from 'preact/hooks'
 import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'

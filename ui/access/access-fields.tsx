@@ -19,7 +19,7 @@ interface FieldsProps {
   readonly record: AccessRecord
   readonly isNew: boolean
   readonly isReadOnly: boolean
-  /** The syntax error in the rules, if any. */
+  /** The syntax error in the policy's rules, if any. */
   readonly problem: Problem | undefined
   readonly onChange: (fields: AccessRecord) => void
 }

@@ -121,8 +121,8 @@ const isWhole = ({ IsPrefix, Segment }: Rule) => IsPrefix && Segment === ''
 const hasNames = ({ Resource }: { readonly Resource: string }) => RESOURCE_LABELS[Resource]?.[1] !== undefined
 
 /**
- * Describes a service rule's `intentions` level. Empty if that level is the one that the rule's access level already
- * implies.
+ * Describes a service rule's `intentions` level. Empty if the rule's access level already implies that `intentions`
+ * level.
  */
 function intentionsOf({ Access, Intentions }: Rule): string {
   return Intentions === '' || Intentions === (Access === 'deny' ? 'deny' : 'read') ? '' : `, intentions: ${Intentions}`

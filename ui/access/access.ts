@@ -31,7 +31,7 @@ export interface AccessRecord extends Identities {
   readonly SecretID?: string
   readonly Name?: string
   readonly Description?: string
-  /** Policies only. */
+  /** The ACL rules. Only policies have this field. */
   readonly Rules?: string
   /** Policies only: the datacenters where the policy applies; empty means all. */
   readonly Datacenters?: readonly string[] | null

@@ -21,12 +21,12 @@ interface FieldsProps {
   readonly onChange: (changed: Partial<MethodDraft>) => void
 }
 
-/** The example configuration for a type. */
+/** The example configuration for an auth method type. */
 export function exampleOf(type: string): string {
   return JSON.stringify(AUTH_METHOD_TYPES[type]?.config ?? {}, undefined, 2)
 }
 
-/** The form. Name and type can only be set at creation. */
+/** The auth method form. Name and type can only be set at creation. */
 export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejection, onChange }: FieldsProps) {
   const { Name, DisplayName = '', Description = '', TokenLocality, MaxTokenTTL = '', config } = draft
   return (
@@ -98,7 +98,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejecti
 
 function TypeField({ draft: { Type, config }, onChange }: Pick<FieldsProps, 'draft' | 'onChange'>) {
   const choose = (type: string) => {
-    // Preserve a configuration that the user has edited.
+    // Switch to the new type's example configuration, unless the user has edited the configuration.
     onChange(config === exampleOf(Type) ? { Type: type, config: exampleOf(type) } : { Type: type })
   }
   return (

@@ -8,7 +8,7 @@ export interface AuthMethod {
   readonly Type: string
   readonly DisplayName?: string
   readonly Description?: string
-  /** "global" if its tokens are valid in all datacenters; otherwise they are local. */
+  /** "global" if the auth method's tokens are valid in all datacenters; otherwise the tokens are local. */
   readonly TokenLocality?: string
   readonly MaxTokenTTL?: string
   readonly Config?: Readonly<Record<string, unknown>> | null

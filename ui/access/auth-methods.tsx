@@ -64,7 +64,7 @@ function List({ datacenter, methods }: { readonly datacenter: string; readonly m
 
 interface AuthMethodProps {
   readonly datacenter: string
-  /** "create" for a new one. */
+  /** The auth method's name, or "create" for a new auth method. */
   readonly name: string
   /** The name of the method to duplicate. */
   readonly like: string

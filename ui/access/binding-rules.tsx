@@ -23,7 +23,7 @@ const TARGETS: Readonly<Record<string, string>> = {
 interface BindingRule {
   readonly ID: string
   readonly Description?: string
-  /** Empty matches every login. */
+  /** The selector expression. An empty selector matches every login. */
   readonly Selector?: string
   readonly BindType: string
   readonly BindName: string

@@ -12,7 +12,7 @@ const DEBOUNCE_MS = 300
 
 export interface Rule {
   readonly Resource: string
-  /** A name or a name prefix. */
+  /** The resource name that the rule applies to or, if `IsPrefix` is set, the name prefix. */
   readonly Segment: string
   readonly IsPrefix: boolean
   readonly Access: string

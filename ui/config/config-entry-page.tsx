@@ -84,8 +84,8 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
 }
 
 /**
- * The permission needed to write the entered config entry. While the text does not parse, the selected example's kind
- * is assumed.
+ * The ACL permission needed to write the config entry in `text`. If `text` does not parse, the kind of the selected
+ * example is assumed.
  */
 function permissionFor(text: string, kind: string) {
   try {
@@ -129,7 +129,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
             onChange={({ currentTarget }) => {
               const { value } = currentTarget
               setKind(value)
-              // Preserve text that the user has edited.
+              // Switch to the new kind's example, unless the user has edited the text.
               if (isExample) setText(exampleOf(value))
               setRejection('')
             }}

@@ -63,7 +63,9 @@ export async function indexInPrimary(shown: ConfigEntry): Promise<number | undef
   return isSame(parseEntry(textOfEntry(now)), parseEntry(textOfEntry(shown))) ? now.ModifyIndex : undefined
 }
 
-/** Writes an entry with check-and-set (0 creates it), and returns whether the write succeeded. */
+/**
+ * Writes a config entry with check-and-set, and returns whether the write succeeded. A `cas` of 0 creates the entry.
+ */
 export async function writeEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
   const path = withQuery(CONFIG_ENTRIES_PATH, { dc: datacenter, cas })
   return (await (await apiRequest(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true

@@ -57,7 +57,10 @@ export function Calendar({ views }: { readonly views: readonly DatacenterView[] 
   )
 }
 
-/** All datacenters share the primary's roots, so they are shown only once. */
+/**
+ * Picks the one datacenter whose CA roots are shown. All datacenters share the primary's roots, so the roots are shown
+ * only once.
+ */
 function firstWithRoot(views: readonly DatacenterView[]): string | undefined {
   return views.find(({ live }) => live.value?.Certificates.some(({ Kind }) => Kind === 'root'))?.from
 }

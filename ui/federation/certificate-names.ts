@@ -3,7 +3,10 @@
  */
 import type { CertificateStatus } from '#client'
 
-/** A leaf's service, or a server certificate's name; empty for CA certificates, whose names only repeat their kind. */
+/**
+ * A certificate's display name: the service for a leaf certificate, or the name of a server certificate. Empty for a CA
+ * certificate, whose name only repeats the certificate's kind.
+ */
 export function certificateName({ Kind, Name }: Pick<CertificateStatus, 'Kind' | 'Name'>): string {
   if (Kind === 'leaf') return /^spiffe:\/\/.*\/svc\/(.+)$/.exec(Name)?.[1] ?? Name
   return ['server', 'https', 'grpc'].includes(Kind) ? Name : ''

@@ -15,18 +15,21 @@ export interface Direction {
   readonly words: string
   /** The status of `to` as seen by `from`; undefined if unavailable. */
   readonly status: DatacenterStatus | undefined
-  /** Traffic from the mesh gateways of `from` to `to`; undefined if none of them reports any. */
+  /**
+   * Traffic that the mesh gateways in datacenter `from` send to datacenter `to`; undefined if no gateway reports
+   * traffic.
+   */
   readonly traffic: FederationStatus['Traffic'][string] | undefined
 }
 
 /** A link between two datacenters, with the status from both sides. */
 export interface Link {
-  /** Both names, as they appear in the page URL. */
+  /** The names of both datacenters, joined as they appear in the page URL. */
   readonly key: string
   readonly directions: readonly [Direction, Direction]
   /** The health of the worse direction. */
   readonly health: Health
-  /** Round-trip time between their servers; undefined if unknown. */
+  /** Round-trip time between the two datacenters' servers; undefined if unknown. */
   readonly rttMs: number | undefined
 }
 

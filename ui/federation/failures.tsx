@@ -8,7 +8,10 @@ import { pathTo } from '../parts/router.ts'
 import { useLiveQueries } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
-/** Maximum number of services and nodes named. More would push the datacenter links below this summary out of view. */
+/**
+ * Maximum number of services and nodes named in the summary. A longer summary would push the datacenter links below it
+ * out of view.
+ */
 const MAX_NAMED = 5
 
 /** A service with failing checks, or a node with failing node-level checks. */

@@ -11,8 +11,8 @@ import type { DatacenterView } from './federation.ts'
 const SINCE = /unreachable since (\S+)$/
 
 /**
- * A banner shown on every page, regardless of the token's permissions, while the primary is unreachable. It says when
- * the outage began and which writes fail until it ends.
+ * A banner shown on every page, regardless of the token's permissions, while the primary is unreachable. The banner
+ * says when the outage began and which writes fail during the outage.
  */
 export function PrimaryBanner() {
   const since = SINCE.exec(degradedReason.value)?.[1]

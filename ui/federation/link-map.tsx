@@ -17,7 +17,7 @@ const MAX_LABELLED = 3
 export interface LinkMapProps {
   /** Each datacenter with its best available status. */
   readonly datacenters: readonly { readonly name: string; readonly status: DatacenterStatus | undefined }[]
-  /** Sorted worst first. */
+  /** The links between datacenters, least healthy first. */
   readonly links: readonly Link[]
   readonly chosen: Link | undefined
   readonly onLink: (link: Link) => void
@@ -40,7 +40,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
       viewBox={`0 0 ${sizes.width} ${sizes.height}`}
       aria-hidden="true"
     >
-      {/* Reversed, because SVG paints the last element on top. */}
+      {/* Reverse the order, so that the least healthy link is painted last and ends up on top. */}
       {links.toReversed().map((link) => (
         // biome-ignore lint/a11y: the list beside the map has a button for each link
         <g key={link.key} class={link === chosen ? 'link chosen' : 'link'} onClick={() => onLink(link)}>

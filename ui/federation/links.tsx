@@ -12,7 +12,7 @@ import { LinkFacts } from './link-facts.tsx'
 import { LinkMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
 
-/** The map would be unreadable with more datacenters. */
+/** Maximum number of datacenters for which the map is drawn. A map with more datacenters would be unreadable. */
 const MAX_DRAWN = 16
 /** With at least this many datacenters, the list can be filtered by datacenter. */
 const MIN_FOR_FILTER = 4

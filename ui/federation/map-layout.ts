@@ -8,11 +8,14 @@ export interface MapSizes {
   readonly height: number
   /** Width and height of a datacenter's box. */
   readonly box: readonly [number, number]
-  /** Number of characters of a name that fit in the box. */
+  /** Number of characters of a datacenter's name that fit in the box. */
   readonly letters: number
 }
 
-/** With at least this many datacenters, a straight line could pass behind another box. */
+/**
+ * Lines are bent if there are at least this many datacenters, because a straight line could then pass behind another
+ * datacenter's box.
+ */
 const MIN_COUNT_FOR_BEND = 7
 /** How far a bent line's midpoint is pulled toward the map's center, from 0 to 1. */
 const BEND = 0.18
@@ -59,7 +62,10 @@ export interface LinkHalfPaths {
   readonly to: string
 }
 
-/** Builds the line between two points. With many datacenters it is bent to pass between the others. */
+/**
+ * Builds the line between two points. With many datacenters, the line is bent to pass between the other datacenters'
+ * boxes.
+ */
 export function halvesBetween(from: Point, to: Point, { width, height }: MapSizes, count: number): LinkHalfPaths {
   const bend = count < MIN_COUNT_FOR_BEND ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [

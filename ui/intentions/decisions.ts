@@ -22,7 +22,9 @@ export interface ServicePair {
  */
 export type Verdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
 
-/** A verdict and the intention behind it. Without an intention, the default policy applies. */
+/**
+ * A verdict and the intention that determined it. If no intention matches, the default policy determines the verdict.
+ */
 export interface Decision {
   readonly verdict: Verdict
   readonly intention?: Intention

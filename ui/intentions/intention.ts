@@ -10,7 +10,7 @@ const ALL = '/v1/connect/intentions'
 /** The user-editable fields of an intention. */
 export interface IntentionDraft {
   readonly source: string
-  /** The source's datacenter; empty for any. */
+  /** The source service's datacenter; empty to match any datacenter. */
   readonly sourceDatacenter: string
   readonly destination: string
   /** "requests" means L7: the first matching permission decides each request. */

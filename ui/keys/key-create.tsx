@@ -13,7 +13,7 @@ interface CreateProps {
   readonly folder: string
 }
 
-/** Creates a key, or a folder if the name ends in a slash. Never overwrites an existing one. */
+/** Creates a key, or a folder if the name ends in a slash. Never overwrites an existing key or folder. */
 export function CreateKey({ datacenter, folder }: CreateProps) {
   const [name, setName] = useState('')
   const [value, setValue] = useState('')

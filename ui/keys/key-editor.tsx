@@ -84,7 +84,10 @@ function Languages({ chosen, onChoose }: LanguagesProps) {
   )
 }
 
-/** Shows the session that holds the lock, and links to its node, where it can be destroyed. */
+/**
+ * Shows the session that holds the key's lock, and links to the session's node page, where the session can be
+ * destroyed.
+ */
 function Lock({ datacenter, session }: { readonly datacenter: string; readonly session: string }) {
   const { value } = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/info', session))
   const [held] = value ?? []

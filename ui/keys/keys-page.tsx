@@ -76,7 +76,7 @@ function Breadcrumbs({ datacenter, folder }: { readonly datacenter: string; read
 
 interface FolderProps {
   readonly datacenter: string
-  /** Ends in a slash, or is empty for the root. */
+  /** The folder's key prefix, which ends in a slash; empty for the root. */
   readonly folder: string
 }
 

@@ -21,7 +21,7 @@ export function keyPath(
   return withQuery(`/v1/kv/${partsOf(key).map(encodeURIComponent).join('/')}`, { dc: datacenter, ...query })
 }
 
-/** The UI URL of a folder, which ends in a slash, or of a key, which ends in "/edit". */
+/** The UI URL of a folder or key. A folder's URL ends in a slash, and a key's URL ends in "/edit". */
 export function keyUrl(datacenter: string, key: string): string {
   return pathTo(datacenter, 'kv', ...partsOf(key), ...(key === '' || key.endsWith('/') ? [] : ['edit']))
 }
@@ -31,7 +31,10 @@ export function folderOf(key: string): string {
   return key.slice(0, key.lastIndexOf('/', key.length - 2) + 1)
 }
 
-/** Writes or deletes with check-and-set (0 creates the key), and returns whether that succeeded. */
+/**
+ * Writes or deletes a key with check-and-set, and returns whether the operation succeeded. A write with a `cas` of 0
+ * creates the key.
+ */
 export async function writeKey(path: string, cas: number, how: { method: 'PUT' | 'DELETE'; body?: string }) {
   return (await (await apiRequest(withQuery(path, { cas }), how)).json()) === true
 }

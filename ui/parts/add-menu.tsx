@@ -5,7 +5,7 @@
 import { useRef, useState } from 'preact/hooks'
 
 interface AddMenuProps {
-  /** For example "Add a policy". */
+  /** The dropdown's label, e.g. "Add a policy". */
   readonly label: string
   /** Pairs of value and label. */
   readonly options: Iterable<readonly [string, string]>

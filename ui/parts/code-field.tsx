@@ -29,7 +29,7 @@ function useLanguages(): Languages | undefined {
 
 export interface CodeProps {
   readonly text: string
-  /** Undefined for plain text. */
+  /** The language to highlight; undefined for plain text. */
   readonly language: Language | undefined
 }
 
@@ -42,7 +42,7 @@ export interface CodeFieldProps extends CodeProps {
   /** The server's rejection message. If the message names a field, that field's line is marked. */
   readonly rejection?: string
   readonly isReadOnly?: boolean
-  /** Rendered at the end of the label's line. */
+  /** Extra content, rendered on the same line as the label, at the end. */
   readonly aside?: ComponentChildren
 }
 

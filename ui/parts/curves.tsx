@@ -6,7 +6,7 @@
 export interface Curve {
   readonly from: number
   readonly to: number
-  /** A CSS class. */
+  /** The line's CSS class. */
   readonly look?: string | undefined
 }
 

@@ -7,7 +7,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 /** Props of a dialog, which is open for as long as it is rendered. */
 export interface DialogProps {
   readonly title: string
-  /** The label of the confirm button; without it the dialog is informational. */
+  /** The label of the confirm button. If omitted, the dialog is purely informational. */
   readonly confirmLabel?: string | undefined
   readonly isDangerous?: boolean
   /** Performs the action with the form data. If it fails, the dialog stays open and shows the error. */

@@ -7,7 +7,7 @@ import { canonicalJson, EditConflictError, isSame, overwrite } from '../server/o
 import { apiRequest } from '../server/request.ts'
 
 interface EditOptions<R, D> {
-  /** The record as currently loaded, or the initial values of a new one. */
+  /** The record as currently loaded, or the initial values of a new record. */
   readonly record: R
   /** Extracts the editable fields. Equivalent records must give equal drafts. */
   readonly draftOf: (record: R) => D
@@ -21,12 +21,13 @@ export interface Edit<D> {
   /** Whether another client has changed the record since editing began. */
   readonly hasConflict: boolean
   /**
-   * Merges the other client's changes into the draft. If both changed the same field, the other client's value wins.
+   * Merges the other client's changes into the draft. If the user and the other client changed the same field, the
+   * other client's value wins.
    */
   readonly mergeTheirs: () => Promise<void>
   /**
    * Saves the draft if the record still matches the base version.
-   * @throws EditConflictError if it has changed; RequestError
+   * @throws EditConflictError if the record has changed; RequestError
    */
   readonly save: (bodyOf: (draft: D) => object) => Promise<void>
 }

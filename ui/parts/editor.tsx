@@ -7,7 +7,7 @@ import { useState } from 'preact/hooks'
 /** The status text while a form is saving. */
 export const SAVING = 'Saving…'
 
-/** Warns that another client has changed the record, and offers to merge its changes. */
+/** Warns that another client has changed the record, and offers to merge that client's changes. */
 export function ConflictBanner({ onMerge }: { readonly onMerge: () => Promise<void> }) {
   const [problem, setProblem] = useState('')
   const take = () => onMerge().catch((thrown: Error) => setProblem(thrown.message))
@@ -31,7 +31,7 @@ interface EditorButtonsProps {
   readonly isDisabled?: boolean
   /** The result of the last save. */
   readonly statusText: string
-  /** Omit it if the record cannot be deleted. */
+  /** Called when the user clicks the delete button. Omit this prop if the record cannot be deleted. */
   readonly onDelete?: (() => void) | undefined
   /** Additional buttons. */
   readonly children?: ComponentChildren

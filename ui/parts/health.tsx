@@ -6,7 +6,7 @@ import { useState } from 'preact/hooks'
 import type { Check, CheckCounts } from '../server/responses.ts'
 import { pluralize } from './parts.tsx'
 
-/** A health status. `unknown` means that it cannot be determined. */
+/** A health status. `unknown` means that the health cannot be determined. */
 export type Health = 'passing' | 'warning' | 'critical' | 'unknown'
 
 export const HEALTH_LABELS: Readonly<Record<Health, string>> = {
@@ -25,7 +25,7 @@ const SHAPES: Readonly<Record<Health, string>> = {
 
 /**
  * Shows a health icon.
- * @param props.words - the label next to it; without one, the status is still announced to screen readers
+ * @param props.words - the label next to the icon; without a label, the status is still announced to screen readers
  */
 export function HealthMark({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
   return (

@@ -12,7 +12,7 @@ import { isLoginOpen } from './login.tsx'
 export interface PageProps {
   readonly title: string
   readonly datacenter: string
-  /** Whether the title is a name, which gets a copy button. */
+  /** Whether the title is an object's name. Such a title gets a copy button. */
   readonly isName?: boolean
   /** Action buttons next to the title. */
   readonly actions?: ComponentChildren
@@ -56,8 +56,8 @@ export interface QueryResultProps<T> {
   /** The required ACL permission, e.g. "service:read". */
   readonly needs: string
   /**
-   * The ACL permission needed to see unfiltered results, if it differs from `needs`. Empty if child components show
-   * that notice themselves.
+   * The ACL permission needed to see unfiltered results, if it differs from `needs`. It is named in the notice about
+   * filtered results. Pass an empty string if child components show that notice themselves.
    */
   readonly needsForAll?: string
   readonly isEmpty?: (value: T) => boolean

@@ -72,7 +72,7 @@ export function goTo(path: string): void {
   history.pushState(null, '', path)
   href.value = path
   scrollTo(0, 0)
-  // Focus the heading, so that screen readers announce it and keyboard navigation continues from there.
+  // Focus the heading, so that screen readers announce the new page and keyboard navigation continues from the heading.
   requestAnimationFrame(() => document.querySelector<HTMLElement>('h1')?.focus())
 }
 

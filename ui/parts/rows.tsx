@@ -1,5 +1,6 @@
 /**
- * A virtualized list: only rows near the viewport are in the DOM, so thousands cost no more than a screenful.
+ * A virtualized list: only rows near the viewport are in the DOM, so thousands of rows cost no more to render than one
+ * screenful.
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'

@@ -8,10 +8,10 @@ import { Rows, type RowsProps } from './rows.tsx'
 
 /** A filter with a fixed set of options. */
 export interface ListFilter {
-  /** The name of its query parameter. */
+  /** The name of the URL query parameter that holds the filter's value. */
   readonly name: string
   readonly label: string
-  /** Labels by value; the first is the default. */
+  /** The options' labels, by value. The first option is the default. */
   readonly options: Readonly<Record<string, string>>
 }
 
@@ -80,7 +80,7 @@ export function FilteredRows<T>({ all, one, many, ...rows }: FilteredRowsProps<T
   )
 }
 
-/** Query parameters that are not filters, and so survive "Show all". */
+/** Query parameters that are not filters. The "Show all" action does not clear them. */
 const NON_FILTER_PARAMETERS = new Set(['in', 'sort', 'from', 'to'])
 
 /** The empty state of a list whose filters match nothing. */

@@ -1,5 +1,6 @@
 /**
- * A text editor with optimistic concurrency: it only overwrites the version that it has shown, so no update is lost.
+ * A text editor with optimistic concurrency: a save only overwrites the version that the user has seen, so no update is
+ * lost.
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
@@ -13,26 +14,26 @@ export interface TextEditorProps {
   readonly label: string
   /** The name shown in the delete confirmation, e.g. "app/colour". */
   readonly what: string
-  /** Undefined if the value cannot be edited as text. */
+  /** The current text; undefined if the value cannot be edited as text. */
   readonly text: string | undefined
   /** Shown if the value cannot be edited as text. */
   readonly instead?: ComponentChildren
   readonly language: Language | undefined
-  /** Rendered at the end of the label's line. */
+  /** Extra content, rendered on the same line as the label, at the end. */
   readonly aside?: ComponentChildren
   readonly version: number
   /** Set if the user's token cannot change the text. */
   readonly isReadOnly: boolean
-  /** Saves with check-and-set against a version, and returns whether that succeeded. */
+  /** Saves the text with check-and-set against the version `over`, and returns whether the save succeeded. */
   readonly save: (text: string, over: number) => Promise<boolean>
-  /** Deletes with check-and-set against a version, and returns whether that succeeded. */
+  /** Deletes the text with check-and-set against the version `over`, and returns whether the deletion succeeded. */
   readonly remove: (over: number) => Promise<boolean>
   readonly onDeleted: () => void
 }
 
 export function TextEditor({ label, what, text: newest, version, language, ...props }: TextEditorProps) {
   const { instead, aside, isReadOnly, save, remove, onDeleted } = props
-  // The base version stays fixed while other clients write.
+  // `base` is the version that the user's edit started from. It does not change when other clients write.
   const [base, setBase] = useState({ text: newest, version })
   const [typed, setTyped] = useState<string>()
   const [statusText, setStatusText] = useState('')

@@ -4,7 +4,7 @@
 import { currentMs } from '../server/clock.ts'
 import { exactTime, toLargestUnit } from './parts.tsx'
 
-/** Formats milliseconds, with one decimal below 10. */
+/** Formats a duration in milliseconds. Values below 10 ms get one decimal place. */
 export function msText(ms: number): string {
   return ms < 10 ? `${ms.toFixed(1)} ms` : `${Math.round(ms)} ms`
 }

@@ -1,5 +1,5 @@
 /**
- * Bootstrap data that the server embeds in the HTML page, which saves a request.
+ * Bootstrap data that the server embeds in the HTML page, so that the UI needs no API request to load it.
  */
 
 /** Metadata about a config entry kind. */

@@ -24,7 +24,7 @@ const LINGER_MS = 500
 /** The state of a resource; empty while it is loading. */
 export interface Live<T> {
   readonly value?: T
-  /** The error of the last request. Any value next to it is from an earlier response. */
+  /** The error of the last request. If `error` is set, `value` is from an earlier response. */
   readonly error?: RequestError
   /** Whether the result may be filtered by ACLs. */
   readonly isPartial?: boolean
@@ -95,8 +95,8 @@ class Resource {
   }
 
   /**
-   * The delay before the next request. It grows with the list's length, because long lists cost the server more and
-   * users cannot read them that fast anyway.
+   * The delay before the next request. The delay grows with the length of the returned list, because long lists cost
+   * the server more, and users cannot read a long list as fast as it would refresh.
    */
   #gapMs(): number {
     const { value } = this.state.value
@@ -116,7 +116,7 @@ class Resource {
       const isPartial = isHidden || headers.get('X-Consul-Results-Filtered-By-Acls') === 'true'
       this.state.value = { value, isPartial }
       const next = this.#polls ? 0 : Number(headers.get('X-Consul-Index') ?? 0)
-      // The index goes backwards after a snapshot restore.
+      // The index goes backwards after a snapshot restore. In that case, restart from index 0.
       return next < index ? 0 : next
     } finally {
       if (!isWait) releasePollSlot()
@@ -141,7 +141,7 @@ function resourceOf(key: string, path: string, polls: boolean): Resource {
  */
 export function useLiveQueries<T>(paths: readonly string[], { polls = false } = {}): readonly Live<T>[] {
   const keyOf = (path: string) => `${token.value} ${polls} ${path}`
-  // Memoized, so that the results shown come from the resources that are subscribed to.
+  // Memoized, so that the returned results come from the same resource objects that the component subscribes to.
   const shown = useMemo(() => paths.map((path) => resourceOf(keyOf(path), path, polls)), [paths.map(keyOf).join('\n')])
   useEffect(() => {
     const ends = shown.map((resource) => resource.use())

@@ -6,12 +6,12 @@ import { apiRequest, changes, RequestError, withQuery } from './request.ts'
 
 const HTTP_CONFLICT = 409
 /**
- * Maximum number of attempts per write. A check-and-set conflict is retried, because a change to another record may
- * have caused it: all intentions of a service share one ModifyIndex.
+ * Maximum number of attempts per write. A check-and-set conflict is retried, because the conflict may come from a
+ * change to another record: all intentions of a service share one ModifyIndex.
  */
 const MAX_TRIES = 5
 
-/** Another client has changed the record being overwritten. */
+/** Thrown when another client has changed the record that is being overwritten. */
 export class EditConflictError extends Error {
   constructor() {
     super('someone else changed this while you were editing')
@@ -29,7 +29,7 @@ export interface CasUpdate<R, D> {
   readonly body: object
 }
 
-/** Serializes a value with sorted keys, since other servers may reorder them. */
+/** Serializes a value with sorted keys, since another server may return the same keys in a different order. */
 export function canonicalJson(value: unknown): string {
   const inOrder = (_: string, part: unknown) =>
     typeof part === 'object' && part !== null && !Array.isArray(part)

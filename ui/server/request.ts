@@ -6,7 +6,7 @@ import { signal } from '@preact/signals'
 const TOKEN_STORAGE_KEY = 'hanse-token'
 export const token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
 
-/** Logs in with a token, or logs out if it is empty. */
+/** Logs in with a token's SecretID, or logs out if `secret` is empty. */
 export function setToken(secret: string): void {
   if (secret === '') sessionStorage.removeItem(TOKEN_STORAGE_KEY)
   else sessionStorage.setItem(TOKEN_STORAGE_KEY, secret)

@@ -110,7 +110,7 @@ export interface Instance {
 export interface ConnectedProxy {
   readonly ID: string
   readonly Node: string
-  /** The ID of the service instance that it proxies. */
+  /** The ID of the service instance that the proxy belongs to. */
   readonly ServiceID: string
   /** The xDS updates that Envoy has rejected (NACKs). */
   readonly Refusals: readonly { readonly Kind: string; readonly Names: readonly string[]; readonly Reason: string }[]
@@ -136,7 +136,7 @@ export interface NodeServices {
 /** An intention, which allows or denies calls from a source to a destination. */
 export interface Intention {
   readonly SourceName: string
-  /** The source's datacenter; absent for any. */
+  /** The source service's datacenter. If absent, the intention matches any datacenter. */
   readonly SourceDatacenter?: string
   /** Set if the source is in a cluster peer rather than in this federation. */
   readonly SourcePeer?: string
@@ -230,7 +230,7 @@ export interface ChainTarget {
   readonly Service: string
   readonly ServiceSubset?: string
   readonly Datacenter: string
-  /** Selects the subset's instances; all if empty. */
+  /** The filter that selects the subset's instances. If empty, all instances are selected. */
   readonly Subset?: { readonly Filter?: string; readonly OnlyPassing?: boolean }
 }
 
@@ -239,8 +239,8 @@ export interface Session {
   readonly ID: string
   readonly Node: string
   readonly Name: string
-  /** What happens to its locks when it is invalidated. */
+  /** What happens to the session's locks when the session is invalidated. */
   readonly Behavior: string
-  /** Empty if it does not expire. */
+  /** The session's TTL; empty if the session does not expire. */
   readonly TTL: string
 }

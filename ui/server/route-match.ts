@@ -34,7 +34,7 @@ const TESTS = {
   Regex: 'matches',
 } as const
 
-/** Describes the requests that a route matches. The default route matches all remaining ones. */
+/** Describes the requests that a route matches. The default route matches all requests that no other route matches. */
 export function matchText(match: RouteMatch | null | undefined): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match?.HTTP ?? {}
   const conditions = [

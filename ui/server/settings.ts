@@ -24,7 +24,7 @@ export function updateSettings(changes: Partial<Settings>): void {
   try {
     localStorage.setItem(SETTINGS_STORAGE_KEY, JSON.stringify(settings.value))
   } catch {
-    // Without storage, the settings last until the page is reloaded.
+    // If localStorage is unavailable, the settings last only until the page is reloaded.
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Lays out a discovery chain in columns (router, splitters, resolvers), each step with its outgoing branches.
  *
- * A branch that skips a column passes through it in its own lane, so that no line is hidden behind a step.
+ * A branch that skips a column crosses that column in a lane of its own, so that no line is hidden behind a step.
  */
 import type { ChainNode, ChainTarget, DiscoveryChain } from '../server/responses.ts'
 import { matchText } from '../server/route-match.ts'

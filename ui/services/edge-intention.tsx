@@ -50,11 +50,12 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
   const hasOwn = Boolean(opened?.SourceDatacenter)
-  // An intention for all datacenters affects other calls too, so overwrite it only if the user chose that.
+  // An intention for all datacenters also affects calls from other datacenters, so overwrite such an intention only if
+  // the user selected all datacenters.
   const begun = hasOwn || isForAll ? opened : undefined
   const save = async (form: FormData) => {
-    // If an intention for the source service's datacenter was created while the dialog was open, it would take
-    // precedence over the intention being saved, so report a conflict.
+    // An intention for the source service's datacenter may have been created while the dialog was open. That intention
+    // would take precedence over the intention being saved, so report a conflict.
     if (isForAll && exact?.SourceDatacenter) throw new EditConflictError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
     const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })

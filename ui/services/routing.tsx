@@ -175,12 +175,13 @@ function StepCard({ datacenter, step: { type, name, hasEntry, branches }, names,
 
 /**
  * Shows the instance health of a branch's target.
- * @param props.reaches - health of the higher-priority targets, followed by this one's
+ * @param props.reaches - the health of each higher-priority target, followed by the health of this branch's target
  */
 function TargetStatus({ reaches }: { readonly reaches: readonly (TargetHealth | undefined)[] }) {
   const reach = reaches.at(-1)
   if (reach === undefined) return null
-  // Traffic goes to the first target with a healthy instance. Later ones are standbys, so their health is not flagged.
+  // Traffic goes to the first target with a healthy instance. Later targets are standbys, so their health is not
+  // flagged.
   const isTried = reaches.slice(0, -1).every((before) => before?.healthy === 0)
   const words = targetHealthText(reach)
   return isTried ? (

@@ -1,5 +1,5 @@
 /**
- * The intentions tab of a service: which services may call it, and which it may call.
+ * The intentions tab of a service: which services may call this service, and which services this service may call.
  */
 
 import { appliesToDatacenter } from '../intentions/intention.ts'

@@ -39,7 +39,7 @@ const ORDERS: Readonly<Record<string, Order>> = {
   instances: (left, right) => right.InstanceCount - left.InstanceCount || byName(left, right),
 }
 
-/** Lists the services. Sidecars have no rows; their services get a badge instead. */
+/** Lists the services. Sidecars have no rows of their own; a service with a sidecar gets a badge instead. */
 export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const all = useDatacenters()
   const isAll = selectedValue(WHERE) === 'all'
@@ -76,7 +76,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   )
 }
 
-/** Merges the service lists of several datacenters, using those that have loaded. */
+/** Merges the service lists of several datacenters, skipping the lists that have not loaded yet. */
 function joined(names: readonly string[], lives: readonly Live<readonly ServiceSummary[]>[]): Live<readonly Listed[]> {
   const values = lives.map(({ value }) => value)
   return useMemo(() => {

@@ -1,9 +1,10 @@
 /**
  * In the primary, deletes the federation states of decommissioned datacenters.
  *
- * A datacenter counts as decommissioned once it has left the WAN pool, or gossip has reaped it after a long failure. If
- * a datacenter has not been seen since this server became leader, its federation state is retained for
- * DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the datacenter.
+ * A datacenter counts as decommissioned once it has left the WAN pool, or once gossip has reaped its servers after a
+ * long failure. If a datacenter has not been seen since this server became leader, the datacenter's federation state is
+ * retained for DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the
+ * datacenter.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { FederationState } from '#codec'

@@ -29,7 +29,7 @@ export interface DialerDependencies {
   readonly locator: GatewayLocator
   readonly reachability: Reachability
   readonly random: Random
-  /** Undefined while no certificate is configured. */
+  /** Returns this server's TLS identity; undefined while no certificate is configured. */
   readonly identity: () => TlsIdentity | undefined
 }
 
@@ -64,7 +64,10 @@ export class RemoteDialer {
     this.#dependencies = dependencies
   }
 
-  /** Supplies the WAN router's view once the router exists. Gossip starts dialing before that. */
+  /**
+   * Supplies the WAN router's view of other datacenters. The view cannot be passed to the constructor, because gossip
+   * starts dialing before the router exists.
+   */
   connect(remote: RemoteDatacenterView): void {
     this.#remote = remote
   }

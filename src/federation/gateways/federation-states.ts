@@ -33,8 +33,8 @@ const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Debounce: a burst of changes, such as a gateway and its check registering, is published once. */
 const DEBOUNCE_MS = 25
 /**
- * Republish after this long if the write has not been replicated back: the primary may have lost it, for example in a
- * restore.
+ * The federation state is published again if the write has not been replicated back within this time. The primary may
+ * have lost the write, for example in a snapshot restore.
  */
 export const REPUBLISH_INTERVAL_MS = 60_000
 /** Federation states written per transaction. */
@@ -60,7 +60,10 @@ function catalogServices(tx: ReadTx): readonly string[] {
   return [...new Set(servicesInMesh(tx))].sort().slice(0, MAX_SERVICES)
 }
 
-/** Returns the part of a state that is compared: nodes, services and checks, without indexes. */
+/**
+ * Serializes a federation state's mesh gateways for comparison: nodes, services and checks, without `CreateIndex` and
+ * `ModifyIndex`.
+ */
 function comparableForm(gateways: readonly CheckServiceNode[] | null): string {
   return JSON.stringify((gateways ?? []).map(CheckServiceNode.toJson), (key, value: unknown) =>
     key === 'CreateIndex' || key === 'ModifyIndex' ? undefined : value,
@@ -85,8 +88,8 @@ export class FederationStateAntiEntropy {
   readonly #stop = new AbortController()
   readonly #pause: Pause
   /**
-   * The service list that was last published, and the local replica's ModifyIndex before that write. The list is
-   * remembered here because a Consul primary does not store it.
+   * The service list that was last published, and the ModifyIndex of the locally replicated federation state before
+   * that write. The list is remembered here because a Consul primary does not store the list.
    */
   #published: { readonly services: string; readonly before: number | undefined } | undefined
 

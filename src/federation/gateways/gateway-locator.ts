@@ -59,7 +59,7 @@ export function gatewayAddresses(
   })
 }
 
-/** Deduplicates by address, preferring the first occurrence. */
+/** Deduplicates gateways by host:port, retaining the first occurrence. */
 function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
   const seen = new Set<string>()
   return gateways.filter(({ host, port }) => {
@@ -85,7 +85,7 @@ export class GatewayLocator {
     this.#configured = options.configured
   }
 
-  /** Applies a configuration reload. */
+  /** Replaces the configured `primary_gateways` after a configuration reload. */
   setConfigured(gateways: LocatorOptions['configured']): void {
     this.#configured = gateways
   }

@@ -21,7 +21,10 @@ interface Candidate {
   readonly source: string
 }
 
-/** Alternates between sources: the first gateway of each, then the second of each, and so on. */
+/**
+ * Interleaves gateways by address source: the first gateway from each source, then the second from each source, and so
+ * on.
+ */
 function interleaveBySource<G extends Candidate>(gateways: readonly G[]): readonly G[] {
   const turns = new Map<string, number>()
   const placed = gateways.map((gateway) => {

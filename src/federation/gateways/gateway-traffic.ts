@@ -1,18 +1,21 @@
 /**
  * Aggregates the cross-datacenter traffic reported by this datacenter's mesh gateways into rates per datacenter.
  *
- * The leader holds the data in memory, and other servers forward reports to it. A report requires the ACL permissions
- * to register the gateway. A gateway whose token cannot register services needs `event:write` on `mesh-gateway-traffic`
- * instead.
+ * The leader holds the data in memory, and other servers forward reports to the leader. To send a report, a gateway
+ * needs the same ACL permissions as for registering itself. A gateway whose token cannot register services needs
+ * `event:write` on `mesh-gateway-traffic` instead.
  */
 import type { Clock, Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
 import { authorizeRegistration, type CallOperation } from '#endpoints'
 import type { TrafficStatus } from '../status/status.ts'
 
-/** A report expires after three missed intervals: the gateway has stopped, or reports to another server. */
+/**
+ * A gateway's report expires after three missed reporting intervals. By then the gateway has either stopped or is
+ * reporting to another server.
+ */
 export const REPORT_TTL_MS = 15_000
-/** Maximum number of gateways tracked; the least recently reporting one is evicted. */
+/** Maximum number of gateways tracked. At the limit, the gateway with the oldest report is evicted. */
 const MAX_GATEWAYS = 1_024
 
 /** A token with `event:write` on this event name may report traffic. */
@@ -32,7 +35,7 @@ interface Report {
 export interface TrafficDependencies {
   readonly clock: Clock
   readonly metrics: Metrics
-  /** The other datacenters that are known; reports about any other are ignored. */
+  /** Returns the known remote datacenters. Traffic reported for an unknown datacenter is ignored. */
   readonly datacenters: () => readonly string[]
 }
 
@@ -41,7 +44,10 @@ export class GatewayTraffic {
   /** The last report of each gateway, the newest last. */
   readonly #reports = new Map<string, Report>()
 
-  /** Datacenters that have a gauge, which must be reset to 0 when their reports stop. */
+  /**
+   * The datacenters that have a traffic gauge. A datacenter's gauge must be reset to 0 when gateways stop reporting
+   * traffic for that datacenter.
+   */
   readonly #gauged = new Set<string>()
 
   constructor(dependencies: TrafficDependencies) {
@@ -95,7 +101,7 @@ export class GatewayTraffic {
     this.measure()
   }
 
-  /** Updates the gauges, also when gateways have stopped reporting. */
+  /** Updates the traffic gauges, even if gateways have stopped reporting. */
   measure(): void {
     const { status } = this
     for (const datacenter of Object.keys(status)) this.#gauged.add(datacenter)

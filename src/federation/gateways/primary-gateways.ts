@@ -99,7 +99,10 @@ export class PrimaryGatewaysPusher {
     }
   }
 
-  /** Pushes the current gateways, retrying until all Hanse servers in the secondary have them. */
+  /**
+   * Pushes the primary's current mesh gateways to a secondary, retrying until all Hanse servers in that secondary have
+   * received the push.
+   */
   pushTo(datacenter: string): void {
     this.#pushes.get(datacenter)?.abort(new Error('replaced by a newer push'))
     const push = new AbortController()
@@ -109,7 +112,7 @@ export class PrimaryGatewaysPusher {
     })
   }
 
-  /** A secondary's servers do not share pushed gateways, so each one gets its own push. */
+  /** A secondary's servers do not share pushed gateways with each other, so each server gets its own push. */
   async #push(datacenter: string, signal: AbortSignal): Promise<void> {
     const { state, router, log } = this.#dependencies
     const backoff = new Backoff(RETRY, this.#dependencies)

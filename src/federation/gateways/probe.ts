@@ -21,7 +21,7 @@ export interface ProbedRouter {
 const PING_INTERVAL_MS = 5_000
 /** Calls fail fast while a datacenter is unreachable, so its recovery must be detected within a second. */
 const UNREACHABLE_BACKOFF: BackoffLimits = { minMs: 50, maxMs: 1_000 }
-/** Scheduler interval. A ping that is due sooner gets its own timer. */
+/** How often the scheduler checks for due pings. A ping that is due before the next check gets its own timer. */
 const TICK_MS = 1_000
 const PING_TIMEOUT_MS = 3_000
 
@@ -30,7 +30,7 @@ export interface DatacenterProbeDependencies {
   readonly reachability: Reachability
   readonly clock: Clock
   readonly random: Random
-  /** Probes failed mesh gateways while the datacenter is reachable through others. */
+  /** Probes a datacenter's failed mesh gateways while the datacenter is reachable through other gateways. */
   readonly retryFailed: (datacenter: string, signal: AbortSignal) => Promise<void>
 }
 
@@ -107,7 +107,10 @@ export class DatacenterProbe {
     }
   }
 
-  /** Runs in the background, so that an unresponsive gateway does not delay the next ping. */
+  /**
+   * Probes a datacenter's failed mesh gateways in the background, so that an unresponsive gateway does not delay the
+   * next ping.
+   */
   #retryGateways(datacenter: string): void {
     if (this.#retrying.has(datacenter)) return
     this.#retrying.add(datacenter)
@@ -137,7 +140,8 @@ export class DatacenterProbe {
         own: true,
       })
     } catch (error) {
-      // The router has already recorded failures. An error returned by the server still proves reachability.
+      // Failures need no handling here, because the WAN router has already recorded them. An error returned by the
+      // remote server still proves that the datacenter is reachable.
       if (netError.is(error, 'RPC_REMOTE')) this.#reachability.succeeded(datacenter)
     }
   }

@@ -1,8 +1,8 @@
 /**
  * Tracks the reachability of each datacenter: the last success, the last failure, and the result per gateway.
  *
- * The dialer records the results. The router uses them as a circuit breaker, which fails calls fast while a datacenter
- * is down. The replicators use them to retry on recovery, and diagnostics report them.
+ * The dialer records the results. The WAN router uses the results for a circuit breaker, which fails calls fast while a
+ * datacenter is down. The replicators use the results to retry on recovery, and diagnostics report them.
  */
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import { netError } from '#net'
@@ -63,7 +63,8 @@ export class Reachability {
   readonly #clock: Clock
   readonly #paths = new Map<string, DatacenterReachability>()
   /**
-   * Errors of gateways that were themselves unreachable, by "host:port". An entry is removed once the gateway responds.
+   * The errors of mesh gateways that could not be connected to, by "host:port". An entry is removed once the gateway
+   * responds.
    */
   readonly #gateways = new Map<string, GatewayOutcome>()
   /** The result of the last dial for each pair of datacenter and gateway "host:port". */
@@ -89,7 +90,10 @@ export class Reachability {
     return this.#gateways.get(address)
   }
 
-  /** The result of the last dial to a datacenter through a gateway address. Failures expire. */
+  /**
+   * The result of the last dial to a datacenter through a gateway address. A failed result expires after
+   * GATEWAY_FAILURE_TTL_MS.
+   */
   route(datacenter: string, address: string): (RouteOutcome & { readonly error: string }) | undefined {
     const route = this.#routes.get(routeKey(datacenter, address))
     const old = route?.answered === false && this.#clock.nowMs() - route.atMs > GATEWAY_FAILURE_TTL_MS
@@ -150,7 +154,10 @@ export class Reachability {
     return this.#clock.nowMs() - path.lastFailureMs < CIRCUIT_OPEN_MS
   }
 
-  /** Closes the circuit breaker, since failures of the old gateways do not apply to new ones. */
+  /**
+   * Closes a datacenter's circuit breaker after its mesh gateways have changed, since failures of the old gateways do
+   * not apply to the new gateways.
+   */
   resetCircuit(datacenter: string): void {
     const path = this.#paths.get(datacenter)
     if (path && !path.reachable) this.#paths.set(datacenter, { ...path, lastFailureMs: undefined })

@@ -25,9 +25,12 @@ import {
 import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationRound, stringField } from './replication.ts'
 
-/** Objects per transaction when atomicity is not required. Each object uses a few of the transaction's keys. */
+/**
+ * Number of ACL objects per transaction when atomicity is not required. Each object uses a few of the store keys that
+ * one transaction may write.
+ */
 const OBJECTS_PER_COMMIT = 16
-/** Maximum number of objects in one atomic change, which is close to the store's limit. */
+/** Maximum number of ACL objects in one atomic change. This number is close to the store's limit for a transaction. */
 export const MAX_ATOMIC_OBJECTS = 900
 /**
  * Maximum number of attempts to read a consistent snapshot. After that, an inconsistent snapshot is used: otherwise a
@@ -49,8 +52,8 @@ export function sameHash(left: Hashed, right: Hashed): boolean {
 
 /**
  * Whether a replica equals the object that the primary lists. All listed fields are compared, because the hash alone is
- * not enough. The hash covers the concatenated fields, so it does not change when text moves from the description to
- * the rules, when a node identity becomes a service identity, or when a link to a deleted object is dropped.
+ * not enough. The hash covers the concatenated fields, so the hash stays the same when text moves from the description
+ * to the rules, when a node identity becomes a service identity, or when a link to a deleted object is dropped.
  */
 function isSame(own: Hashed & Partial<ListedFields>, theirs: Hashed & Partial<ListedFields>): boolean {
   return sameHash(own, theirs) && listedFields(own) === listedFields(theirs)
@@ -60,7 +63,7 @@ type ListedFields = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description
 
 function listedFields(object: Partial<ListedFields>): string {
   const { Name, Description, Datacenters, ServiceIdentities, NodeIdentities, TemplatedPolicies } = object
-  // Compare links by ID only, since their names are resolved at read time.
+  // Compare policy and role links by ID only, since the linked names are resolved at read time.
   const links = [object.Policies, object.Roles].map((some) => some?.map(({ ID }) => ID))
   const all = { Name, Description, Datacenters, links, ServiceIdentities, NodeIdentities, TemplatedPolicies }
   return JSON.stringify(all, (_, value: unknown) => (Array.isArray(value) && value.length === 0 ? null : value))
@@ -89,7 +92,7 @@ interface ObjectDiff<L, T> {
   readonly added: readonly L[]
 }
 
-/** A list from the primary, plus the keys of records that exist there but could not be decoded. */
+/** A list of records from the primary, plus the keys of the primary's records that could not be decoded. */
 interface RemoteList<T> {
   readonly items: readonly T[]
   readonly unreadable: ReadonlySet<string>
@@ -125,8 +128,8 @@ export class AclReplicaWriter {
   }
 
   /**
-   * Replicates the tokens that differ from the primary's. If their linked policies or roles differ too, replicates all
-   * ACL objects instead.
+   * Replicates the tokens that differ from the primary's. If the policies or roles linked by those tokens differ too,
+   * replicates all ACL objects instead.
    */
   replicateTokens({ deletions, upserts }: ReplicationDiff<ListedToken>, round: ReplicationRound): Promise<void> {
     return this.withLock(round, async () => {
@@ -270,8 +273,8 @@ export class AclReplicaWriter {
     const denies = ({ Rules }: ACLPolicy) => /deny/i.test(Rules)
     const deletedTokens = this.#deletedTokens(tokens.gone)
     const newLinks = [...putPolicies(policies.added), ...putRoles(roles.added)]
-    // Only these changes affect existing objects, so they are committed atomically. If they exceed one transaction,
-    // they are applied in the primary's order, and policies with deny rules are deleted last.
+    // Updates and deletions of existing objects must be committed atomically. If they exceed one transaction, the
+    // updates are applied in the primary's order, and policies with deny rules are deleted last.
     const changed = [
       ...[...putPolicies(policies.changed), ...putRoles(roles.changed), ...putTokens(tokens.changed)].sort(
         (one, other) => one.record.ModifyIndex - other.record.ModifyIndex,
@@ -330,8 +333,8 @@ export class AclReplicaWriter {
   }
 
   /**
-   * Policies and roles are replicated even if the primary redacts token secrets; the token replicator reports that
-   * error.
+   * Reads tokens with their SecretIDs. If the primary redacts the SecretIDs, policies and roles are still replicated;
+   * the token replicator reports the error.
    */
   async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<FullReadResult<ACLToken>> {
     try {

@@ -1,9 +1,9 @@
 /**
  * ACL replication: a secondary replicates the primary's policies, roles and global tokens.
  *
- * Objects are matched by ID. An object's ModifyIndex in the primary shows whether it may have changed since the last
- * round, and its hash shows whether it did. Differences are written together (acl-replica-writer.ts). Local tokens
- * belong to their datacenter and are never compared.
+ * Objects are matched by ID. An object's ModifyIndex in the primary shows whether the object may have changed since the
+ * last round, and the object's hash shows whether it really has. Changes to all three types are written together
+ * (acl-replica-writer.ts). Local tokens belong to their datacenter and are never compared.
  *
  * If the replication token lacks `acl:write`, the primary redacts SecretIDs. Token deletions are then still replicated,
  * but upserts are not, because replicas with redacted SecretIDs would lock out valid users.

@@ -1,9 +1,9 @@
 /**
  * Config entry replication: entries are written only in the primary and replicated by every secondary.
  *
- * Entries are matched by kind and name. The primary's index shows which may have changed since the last round, and the
- * hash shows whether they did; a hash of 0 means unknown and forces a write. `exported-services` entries are local to
- * their datacenter and are not replicated.
+ * Entries are matched by kind and name. An entry's ModifyIndex in the primary shows whether the entry may have changed
+ * since the last round, and the entry's hash shows whether it really has. A hash of 0 means unknown and forces a write.
+ * `exported-services` entries are local to their datacenter and are not replicated.
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -14,14 +14,14 @@ import type { State } from '#state'
 import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from './replication.ts'
 
-/** Entries per transaction. Each entry uses a few of the transaction's keys. */
+/** Number of config entries per transaction. Each entry uses a few of the store keys that one transaction may write. */
 export const ENTRIES_PER_COMMIT = 24
 /** Maximum number of intention entries in one atomic change. */
 const MAX_ATOMIC_INTENTIONS = 512
 
 const isReplicated = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-services'
 
-/** Returns "kind/name"; empty if the record lacks either. */
+/** Returns a config entry's key, "kind/name"; empty if the entry lacks a kind or a name. */
 function keyOf(entry: unknown): string {
   const kind = stringField(entry, 'Kind')
   const name = kind === 'mesh' ? kind : foldCase(stringField(entry, 'Name'))
@@ -80,8 +80,8 @@ export function replicatedConfigEntries(
       const put = (entries: readonly ConfigEntry[]) =>
         toReplicaChanges(entries, (tx, entry) => tx.putConfigEntry({ ...entry, CreateIndex: 0, ModifyIndex: 0 }))
       const [coming, going] = [byIntention(upserts), byIntention(deletions)]
-      // Commit intentions atomically: a deny may have moved from one entry to another, and must never be absent from
-      // both.
+      // Commit intentions atomically: a deny intention may have moved from one config entry to another, and must never
+      // be absent from both entries.
       const intentions = [...put(coming.intentions.sort(wildcardLast)), ...removed(going.intentions)]
       const all = [...put(coming.others), ...intentions, ...removed(going.others)]
       if (all.length <= ENTRIES_PER_COMMIT) return writeReplicas(state, all, ENTRIES_PER_COMMIT, round)
@@ -98,8 +98,8 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
 }
 
 /**
- * Sorts the `*` entry last. If the intentions do not fit in one transaction, the wildcard is then written only after
- * the service-specific entries that make exceptions to it.
+ * Sorts the wildcard (`*`) intentions entry last. If the intentions do not fit in one transaction, the wildcard entry
+ * is then written only after the service-specific entries that override it.
  */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
   return Number(configEntryName(one) === '*') - Number(configEntryName(other) === '*')

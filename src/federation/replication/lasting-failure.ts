@@ -1,6 +1,7 @@
 /**
- * Logs a failure that is being retried as a warning only once it has persisted. A starting server's first attempts fail
- * until the gateways are up, and operators would learn to ignore a warning that appears at every start.
+ * Chooses the log level for a failure that is being retried: a warning is logged only once the failure has persisted. A
+ * starting server's first attempts fail until the mesh gateways are up, and operators would learn to ignore a warning
+ * that appears at every start.
  */
 import type { Clock } from '#base'
 

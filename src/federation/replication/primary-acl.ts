@@ -2,8 +2,8 @@
  * Reads the primary's ACL policies, roles and global tokens, and detects changes between the reads.
  *
  * The data arrives in several responses. Mixing responses from different points in time could give a token permissions
- * that it never had. For example, the token could get a newly widened policy but miss the deny rule that was added to
- * it just before.
+ * that it never had. For example, the token could get a newly widened policy but miss a deny rule that was added to the
+ * token just before the policy was widened.
  */
 import { HIDDEN_SECRET } from '#acl'
 import {
@@ -70,7 +70,7 @@ export async function listRoles(
   return toPrimaryList(reply, reply.Roles)
 }
 
-/** Reads policies including their rules, which lists omit. */
+/** Reads policies from the primary in full, including their rules. The policy list response omits the rules. */
 export function readPolicies(
   { endpoints, asking: queryOptions }: PrimaryDependencies,
   ids: readonly string[],

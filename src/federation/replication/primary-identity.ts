@@ -87,8 +87,8 @@ export class PrimaryIdentity {
     }
     const isCopied = state.read((tx) => isSamePrimaryAsBefore(tx, known, roots)).value
     // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
-    // responding primary is that one: the primary awaiting acceptance if there is one, otherwise the primary being
-    // replicated.
+    // responding primary is the cluster that received those copies. That cluster is the primary awaiting acceptance if
+    // there is one, and otherwise the primary being replicated.
     const hasGotCopies =
       known.Offered === ''
         ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
@@ -115,7 +115,7 @@ export class PrimaryIdentity {
     log.info('the original primary is back; replication resumes', { cluster: found.ClusterID })
   }
 
-  /** Records a different primary for an operator to accept. */
+  /** Records a newly seen primary cluster as awaiting acceptance by an operator. */
   async #offer(found: PrimaryFingerprint, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
     if (found.ClusterID === '' || matchesPrimary(found, Offered, OfferedDataOrigin)) return
@@ -148,8 +148,8 @@ export class PrimaryIdentity {
   }
 
   /**
-   * Records that this datacenter has no primary, so that its data counts as local if it becomes a secondary again. Run
-   * by a primary's leader.
+   * Records that this datacenter has no primary, so that the datacenter's data counts as locally created if the
+   * datacenter becomes a secondary again. Runs on the leader of a primary datacenter.
    */
   async forget(): Promise<() => void> {
     const { state, log } = this.#dependencies
@@ -158,7 +158,8 @@ export class PrimaryIdentity {
       if (!state.read(isNoted).value) await state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of()))
     }
     await note()
-    // A snapshot may date from when this datacenter was a secondary.
+    // Record this again after a snapshot restore, because the snapshot may date from when this datacenter was a
+    // secondary.
     return state.onRestored(() => {
       note().catch((error: unknown) => {
         log.warn('failed to record that this datacenter has no primary', { error: messageOf(error) })

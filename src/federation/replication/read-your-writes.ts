@@ -1,9 +1,9 @@
 /**
  * Read-your-writes in a secondary: the response to a write forwarded to the primary is delayed until the write has been
- * replicated back, for scripts that create a policy and read it immediately.
+ * replicated back. This helps scripts that create a policy and read it immediately.
  *
- * The leader is asked to run a replication round that starts after the write. The wait is short, and the write still
- * succeeds if it times out.
+ * The server requests from the leader a replication round that starts after the write. The wait is short, and the write
+ * still succeeds if the wait times out.
  */
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import { bool, string, struct } from '#codec'
@@ -67,7 +67,7 @@ export async function untilReplicated(method: string, dependencies: ReadYourWrit
   const end = new AbortController()
   const copied = async () => {
     const worked = await endpoints.call(operation, { Type }, { internal: true, signal: end.signal })
-    // The leader may be another server, so wait for its writes to arrive here.
+    // The leader may be another server, so wait until the leader's writes are visible on this server.
     if (worked) await state.consistent()
   }
   const late = sleep(clock, REPLICATION_WAIT_MS, end.signal).catch(() => {})

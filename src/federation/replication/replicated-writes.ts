@@ -27,7 +27,7 @@ const CONTENDED_BATCH_SIZE = 16
 
 /** One record to write or delete. */
 export interface ReplicaChange {
-  /** The primary's version, or the local version for a deletion. */
+  /** The record as it is in the primary or, for a deletion, as it is stored locally. */
   readonly record: ReplicatedRecord
   readonly write: (tx: WriteTx) => void
 }
@@ -73,8 +73,8 @@ export async function writeReplicas(
 }
 
 /**
- * Rejects the write while a different primary is waiting for an operator's decision. During that time new tokens link
- * to this datacenter's own policies, which a replication round still in flight would delete.
+ * Rejects the write while a different primary is waiting for an operator to accept it. During that time, new tokens
+ * link to this datacenter's own policies, and a replication round that is still in flight would delete those policies.
  */
 function requireNoOtherPrimary(tx: WriteTx): void {
   const followed = tx.followedPrimary()

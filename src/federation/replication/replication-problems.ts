@@ -17,7 +17,7 @@ import type { FederationProblem, ReplicationTypeStatus } from '../status/status.
 import type { PrimaryIdentity } from './primary-identity.ts'
 import type { ReplicationStatus } from './replication.ts'
 
-/** Shorter failures are not reported: the primary may just be electing a leader. */
+/** Replication failures shorter than this are not reported, because the primary may just be electing a leader. */
 const FAILING_AFTER_MS = 3_000
 
 export interface ReplicationProblemsDependencies {

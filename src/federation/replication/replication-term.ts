@@ -40,7 +40,8 @@ export class ReplicationTerm {
    * @param since - the term that has ended, if known
    */
   end(since?: number): void {
-    // Another replicator from the same term may already have begun the next one.
+    // Only end the current term if it is the term `since`: another replicator that ran in that term may already have
+    // begun a new term.
     if (since === undefined || since === this.#since) this.#begun = undefined
   }
 }

@@ -34,11 +34,14 @@ export interface ReplicationDiff<T> {
 
 export interface ReplicationRound {
   readonly signal: AbortSignal
-  /** Marks the calls as internal, so that client requests cannot starve them. */
+  /** Marks the round's RPC calls as internal, so that client requests cannot starve replication. */
   readonly internal: true
-  /** The replication term; writes fail in any other term. */
+  /** The replication term in which the round began. The round's writes fail once another term has started. */
   readonly since: number
-  /** Verifies the primary's identity again, for types that make further reads before they write. */
+  /**
+   * Verifies the primary's identity again. Used by record types that make further reads from the primary before
+   * writing.
+   */
   readonly confirmPrimary: () => Promise<void>
   /** Called for each record that cannot be decoded or written locally. */
   readonly onUnreadable: (record: unknown, error: unknown) => void
@@ -61,8 +64,8 @@ export const MAX_STALE_MS = 5_000
 const NS_PER_MS = 1e6
 
 /**
- * Converts the primary's list response. Consul servers respond even when their data is very stale and merely report its
- * age, so the age is checked here.
+ * Converts the primary's list response. Consul servers respond even when their data is very stale, and merely report
+ * the data's age, so the age is checked here.
  */
 export function toPrimaryList<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
   const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
@@ -72,7 +75,10 @@ export function toPrimaryList<T>(reply: QueryMeta, items: readonly T[] | null): 
 /** Defines how one type of record is listed, diffed and written. */
 export interface ReplicatedType<T extends ReplicatedRecord> {
   readonly name: string
-  /** Lists the primary's records, blocking until the index exceeds `minIndex`. With 0, it must be a consistent read. */
+  /**
+   * Lists the primary's records, blocking until the primary's index exceeds `minIndex`. If `minIndex` is 0, the
+   * implementation must use a consistent read.
+   */
   list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<T>>
   local(): readonly T[]
   /**
@@ -101,7 +107,7 @@ export interface ReplicationStatus {
   readonly lastSuccessWallMs: number | undefined
   readonly lastErrorWallMs: number | undefined
   readonly lastError: string
-  /** When the current run of failures began; undefined while replication works. */
+  /** Wall-clock time of the first failure since the last successful round; undefined while replication works. */
   readonly failingSinceWallMs: number | undefined
   /** The primary's records that cannot be decoded or written locally, each with the reason. */
   readonly unreadable: readonly string[]
@@ -149,7 +155,7 @@ export class Replicator<T extends ReplicatedRecord> {
    * empty server.
    */
   #isConfirmed = false
-  /** The current round is only waiting in a blocking query, so it can be aborted safely. */
+  /** Whether the current round is only waiting in a blocking query, in which case the round can be aborted safely. */
   #isIdle = false
   /**
    * Records that the store rejected, by key, with the reason. An entry is removed once the record is written or
@@ -277,8 +283,8 @@ export class Replicator<T extends ReplicatedRecord> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Verify the primary's identity before listing as well as after. Otherwise the list could come from an empty
-    // primary whose data is restored just before the later check.
+    // Verify the primary's identity before listing as well as after. Otherwise, the list could come from an empty
+    // primary whose data is then restored just in time to pass the check after listing.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {

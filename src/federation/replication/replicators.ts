@@ -41,8 +41,8 @@ import { TokenAudit } from './token-audit.ts'
 
 const NS_PER_MS = 1e6
 /**
- * Wait time of the blocking list query. Replication can stall for this long if the queried server loses its store
- * meanwhile.
+ * Wait time of the blocking list query. Replication can stall for this long if the queried server loses the connection
+ * to its store during the query.
  */
 const LIST_WAIT_MS = 60_000
 
@@ -116,7 +116,7 @@ export class Replicators {
       replicatedConfigEntries(state, async (minIndex, round) => {
         const args = ConfigEntryListAllRequest.of({ ...queryOptions(minIndex), Kinds: CONFIG_ENTRY_KINDS })
         const reply = await endpoints.call(configEntry.listAll, args, round)
-        // Records filtered out by ACLs would be mistaken for deleted ones.
+        // Reject a list that was filtered by ACLs, because the omitted records would be mistaken for deleted records.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })
         return toPrimaryList(reply, reply.Entries)
       }),
@@ -155,7 +155,8 @@ export class Replicators {
     let offered: string | undefined
     const follow = () => {
       const { value, watch } = this.#dependencies.state.read((tx) => tx.followedPrimary()?.Offered)
-      // Accepting a primary can copy local data to it. A list fetched before that lacks the copied records, so resync.
+      // Accepting a primary can copy local data to that primary. A list fetched before the acceptance lacks the copied
+      // records, so resync.
       if (value === '' && offered) this.resync()
       offered = value
       cancel = watch.onFire(follow)
@@ -175,7 +176,10 @@ export class Replicators {
     for (const replicator of this.#replicators) replicator.wake()
   }
 
-  /** Forces a full resync, after a restore or after a token change that may alter what is visible. */
+  /**
+   * Forces a full resync. Called after a snapshot restore, and after a change of the replication token, which may alter
+   * the records that are visible.
+   */
   resync(): void {
     this.#audit?.cancel()
     for (const replicator of this.#replicators) replicator.resync()

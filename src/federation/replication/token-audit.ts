@@ -31,7 +31,7 @@ import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
 import type { ReplicationTerm } from './replication-term.ts'
 
-/** Concurrent reads, and deletions per transaction. */
+/** Number of tokens read concurrently, and number of tokens deleted per transaction. */
 const BATCH_SIZE = 16
 /**
  * Minimum pause between two audits. After an audit that took longer than this, the pause is as long as that audit took,
@@ -39,8 +39,8 @@ const BATCH_SIZE = 16
  */
 const MIN_PAUSE_MS = 2_000
 /**
- * Limits a secondary to 100 reads a second on average. Secondaries share one replication token, so when it is deleted
- * they all audit at the same time.
+ * Pause between audits per token read, which limits a secondary to 100 reads a second on average. Secondaries share one
+ * replication token, so when that token is deleted, all secondaries audit at the same time.
  */
 const PAUSE_PER_READ_MS = 10
 /**
@@ -56,7 +56,7 @@ interface ExpandedToken {
   readonly token: ACLToken
   readonly policies: readonly ACLPolicy[]
   readonly roles: readonly ACLRole[]
-  /** IDs of deleted policies that its roles still link to. */
+  /** IDs of deleted policies that the token's roles still link to. */
   readonly deletedPolicies: readonly string[]
 }
 
@@ -132,7 +132,8 @@ export class TokenAudit {
     const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
     const ordered = held.toSorted((one, other) => isReplicationToken(other) - isReplicationToken(one))
     let valid = await this.#deleteRevoked(ordered, round)
-    // A newer policy combined with an older token could grant permissions that the token never had in the primary.
+    // Read a token again if one of its policies or roles changed during the audit. A newer policy combined with an
+    // older token could grant permissions that the token never had in the primary.
     for (let rereads = 0; rereads < MAX_REREADS; rereads++) {
       const outdated = withOutdatedLinks(valid)
       if (outdated.size === 0) break
@@ -146,9 +147,10 @@ export class TokenAudit {
   }
 
   /**
-   * Whether the tokens were replicated from this primary, which is the case if the anonymous token's CreateTime
-   * matches. Between `follow-primary` and the first replication round, the tokens still come from the old primary. They
-   * must not be revoked then, because the operator needs one of them to set the new replication token.
+   * Whether the local tokens were replicated from the current primary. They were if the anonymous token has the same
+   * CreateTime here and in the primary. Between `follow-primary` and the first replication round, the tokens still come
+   * from the old primary. The tokens must not be revoked then, because the operator needs one of them to set the new
+   * replication token.
    */
   async #wereReplicated(held: readonly ACLToken[], round: ReplicationRound): Promise<boolean> {
     const ours = held.find(({ AccessorID }) => AccessorID === ANONYMOUS_ACCESSOR)
@@ -204,8 +206,8 @@ export class TokenAudit {
     try {
       const response = await endpoints.call(acl.tokenRead, args, { signal: round.signal, internal: true })
       const { Token: token, ExpandedPolicies, ExpandedRoles, SourceRoots } = response
-      // The secret may belong to a new token by now. The old replica is then deleted, and the ACL resolver looks the
-      // new token up in the primary.
+      // The SecretID may belong to a new token by now. The old token's replica is then deleted, and the ACL resolver
+      // looks the new token up in the primary.
       if (token === null || token.Local || token.AccessorID !== own.AccessorID) return 'revoked'
       const roles = ExpandedRoles ?? []
       // Consul also returns synthetic policies for service and node identities. Those are not stored, so take only the
@@ -224,7 +226,9 @@ export class TokenAudit {
     }
   }
 
-  /** Writes the tokens, policies and roles that differ, in one transaction where they fit. */
+  /**
+   * Writes the tokens, policies and roles that differ from the primary's. Uses a single transaction if they all fit.
+   */
   async #update(valid: readonly ExpandedToken[], round: ReplicationRound): Promise<void> {
     const { state, log } = this.#dependencies
     const differs = <T>(own: T | undefined, theirs: T, isSame: (own: T, theirs: T) => boolean) =>
@@ -276,8 +280,8 @@ function newest<T extends { readonly ID: string; readonly ModifyIndex: number }>
 }
 
 /**
- * Returns the tokens whose response held an outdated policy or role, meaning that another token's response held a newer
- * version of it.
+ * Returns the tokens that were read with an outdated policy or role. A policy or role is outdated if the response for
+ * another token held a newer version of it.
  */
 function withOutdatedLinks(tokens: readonly ExpandedToken[]): ReadonlySet<ExpandedToken> {
   const linksOf = ({ policies, roles }: ExpandedToken) => [...policies, ...roles]

@@ -2,8 +2,9 @@
  * Renders and parses the federation secret: a Kubernetes Secret manifest with everything that a secondary needs from
  * its primary.
  *
- * `kubectl get secret consul-federation --output yaml` and `hanse federation secret` produce the same format. It
- * contains the CA key, which allows joining the federation as a server, so a file with it must have mode 0600.
+ * `kubectl get secret consul-federation --output yaml` and `hanse federation secret` produce the same format. The
+ * secret contains the CA's private key, which allows joining the federation as a server, so a file that holds the
+ * secret must have mode 0600.
  */
 import { parse, stringify } from 'yaml'
 import { messageOf } from '#base'
@@ -15,7 +16,7 @@ export interface FederationSecret {
   readonly caKey: string
   /** JSON for a secondary's configuration directory: `primary_datacenter` and `primary_gateways`. */
   readonly serverConfig: { readonly primaryDatacenter: string; readonly primaryGateways: readonly string[] }
-  /** Base64, absent when gossip is not encrypted. */
+  /** The gossip key in base64; absent if gossip is not encrypted. */
   readonly gossipEncryptionKey?: string
   /** SecretID of the replication token; absent without ACLs. */
   readonly replicationToken?: string
@@ -109,7 +110,7 @@ function parseYaml(text: string, source: string): unknown {
   try {
     return parse(text, { maxAliasCount: 0, logLevel: 'error' })
   } catch (error) {
-    // The parser's error quotes the offending line, which may be a key, so report only the position.
+    // The YAML parser's error quotes the offending line, which may contain a secret key, so report only the position.
     const place = /at line \d+, column \d+/.exec(messageOf(error))?.[0] ?? 'not YAML'
     throw federationError('SECRET_NOT_A_MANIFEST', { source, reason: `syntax error ${place}` })
   }

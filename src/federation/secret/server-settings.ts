@@ -1,6 +1,7 @@
 /**
- * Generates the agent configuration that federates a server, using Consul's keys. `hanse federation import` writes it
- * for a secondary, and `hanse up` for every datacenter. It contains no host-specific addresses, ports or directories.
+ * Generates the agent configuration that federates a server, using Consul's configuration keys. `hanse federation
+ * import` writes this configuration for a secondary, and `hanse up` writes it for every datacenter. The configuration
+ * contains no host-specific addresses, ports or directories.
  */
 
 /** Paths of a server's TLS files. */
@@ -16,7 +17,7 @@ export interface FederationSettings {
   readonly primaryDatacenter: string
   /** The addresses of the primary's mesh gateways; empty in the primary itself. */
   readonly primaryGateways: readonly string[]
-  /** Base64; undefined if gossip is not encrypted. */
+  /** The gossip key in base64; undefined if gossip is not encrypted. */
   readonly gossipKey: string | undefined
   /** Whether ACLs are enabled. */
   readonly acls: boolean

@@ -32,8 +32,8 @@ interface Advice {
 }
 
 /**
- * Advice for an expiring certificate, by kind. There is none for a cross-signed root, which only has to last until all
- * certificates are issued by the new root.
+ * Advice for an expiring certificate, by certificate kind. A cross-signed root gets no advice, because it only has to
+ * stay valid until all certificates have been reissued by the new root.
  */
 const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   root: {

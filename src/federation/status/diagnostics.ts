@@ -40,7 +40,10 @@ const JOIN_GRACE_MS = 60_000
  * that datacenter's servers.
  */
 const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
-/** How long a server with this datacenter's name may be in the WAN pool but not in the LAN pool. */
+/**
+ * How long a server that claims to be in this datacenter may be in the WAN pool but not in the LAN pool, before a
+ * duplicate datacenter name is reported.
+ */
 const WAN_ONLY_GRACE_MS = 3_000
 
 export interface DiagnosticsOptions extends DiagnosisContext {
@@ -55,9 +58,9 @@ export interface DiagnosticsDependencies extends ReplicationProblemsDependencies
   readonly router: WanRouter
   readonly locator: GatewayLocator
   readonly reachability: Reachability
-  /** Sorted by expiry, earliest first. */
+  /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
-  /** Called with the view after each check. */
+  /** Called after each diagnostics check with this server's view of the federation. */
   readonly onCheck: (view: FederationView) => void
   readonly clock: Clock
   readonly log: Logger
@@ -74,7 +77,7 @@ export class Diagnostics {
   readonly #startedWallMs: number
   readonly #replication: ReplicationProblems
   #wanOnlySinceMs: number | undefined
-  /** The datacenters with a gauge. */
+  /** The datacenters that currently have a `hanse.federation.reachable` gauge. */
   #measured: readonly string[] = []
   readonly #cancel: (() => void)[] = []
 
@@ -258,7 +261,7 @@ export class Diagnostics {
     return diagnoseDial(lastErrorCode, lastError, name, this.#options, through ? lastGateway : undefined)
   }
 
-  /** Uses the LAN pool for local servers and the WAN pool for remote ones. */
+  /** Reports a datacenter's failed servers. Uses the LAN pool for local servers and the WAN pool for remote servers. */
   #deadServers(name: string): readonly FederationProblem[] {
     const { lan, wan } = this.#dependencies
     const members = (name === this.#options.datacenter ? lan : wan)?.members() ?? []
@@ -271,7 +274,10 @@ export class Diagnostics {
     return dead.length === 0 ? [] : [diagnoseFailedServers(name, dead)]
   }
 
-  /** Servers advertise in their tags whether ACLs are enabled, which must be the same in all datacenters. */
+  /**
+   * Reports a datacenter whose ACL setting differs from this datacenter's. Servers advertise in their gossip tags
+   * whether ACLs are enabled, and the setting must be the same in all datacenters.
+   */
   #accessControl(name: string): readonly FederationProblem[] {
     const { acls } = this.#options
     const differs = (this.#dependencies.wan?.members() ?? []).some((member) => {

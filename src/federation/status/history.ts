@@ -20,7 +20,7 @@ export class FederationHistory {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #since: string
-  /** Oldest first. */
+  /** The recorded changes, oldest first. */
   readonly #changes: FederationChange[] = []
   #last: FederationView | undefined
 

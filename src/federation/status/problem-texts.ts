@@ -94,7 +94,7 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
 
 /**
  * Explains that only one of two datacenters has ACLs enabled.
- * @param here - whether it is the local datacenter that has them
+ * @param here - true if the local datacenter has ACLs enabled, false if `datacenter` has
  */
 export function diagnoseAccessControl(datacenter: string, here: boolean, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
@@ -115,7 +115,7 @@ export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, '
   return ClusterID === '' || ClusterID === Offered
 }
 
-/** Explains that the primary is not the cluster that was replicated. */
+/** Explains that the current primary is not the cluster that this datacenter has been replicating from. */
 export function diagnoseReplacedPrimary(
   unacceptedPrimary: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,

@@ -63,12 +63,12 @@ export interface CertificateStatus {
   readonly Kind: CertificateKind
   readonly Name: string
   readonly KeyID: string
-  /** RFC 3339. */
+  /** Start of the validity period, as an RFC 3339 timestamp. */
   readonly NotBefore: string
   readonly NotAfter: string
   /** Seconds until expiry; negative once expired. */
   readonly RemainingSeconds: number
-  /** `soon`: less than a tenth of its lifetime remains. */
+  /** The expiry state. `soon` means that less than a tenth of the certificate's lifetime remains. */
   readonly State: 'ok' | 'soon' | 'expired'
   /** Whether the certificate is in use. False for a root that a CA rotation has replaced. */
   readonly Active: boolean
@@ -84,7 +84,7 @@ export interface TrafficStatus {
 
 /** An entry in the change history. */
 export interface FederationChange {
-  /** RFC 3339. */
+  /** When the change happened, as an RFC 3339 timestamp. */
   readonly At: string
   /** The kind of change, such as "LINK_BROKEN". */
   readonly Code: string
@@ -93,11 +93,11 @@ export interface FederationChange {
 
 /** The history recorded by the current leader. It does not carry over to the next leader. */
 export interface History {
-  /** By datacenter, as reported by the local mesh gateways. */
+  /** Traffic by remote datacenter, as reported by the local mesh gateways. */
   readonly Traffic: Readonly<Record<string, TrafficStatus>>
   /** The retained changes, newest first. */
   readonly Changes: readonly FederationChange[]
-  /** When recording began. */
+  /** When the server began recording changes. */
   readonly ChangesSince: string
 }
 

@@ -15,14 +15,17 @@ export interface LocalServersOptions {
 }
 
 export interface LocalServersDependencies {
-  /** Undefined while no certificate is configured, in which case calls are unencrypted. */
+  /**
+   * Returns this server's TLS identity; undefined while no certificate is configured, in which case calls are
+   * unencrypted.
+   */
   readonly identity: () => TlsIdentity | undefined
   readonly clock: Clock
   readonly metrics: Metrics
 }
 
 export interface LocalCall {
-  /** The address of the server port, as "ip:port". */
+  /** The target server's RPC address, as "ip:port". */
   readonly address: string
   readonly node: string
   readonly method: string

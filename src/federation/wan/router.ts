@@ -22,18 +22,24 @@ import { asServer, type ServerMember } from './servers.ts'
 /** Maximum number of servers that one call tries. */
 export const MAX_SERVERS_TRIED = 3
 
-/** How long calls stick to the server that last responded, before a new one is picked to rebalance the load. */
+/** How long calls stick to the server that last responded, before another server is picked to rebalance the load. */
 export const REBALANCE_MS = 120_000
 
 const LOST_PING_TIMEOUT_MS = 3_000
 const NO_MEMBERS: readonly Member[] = []
 const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
 
-/** A probe bypasses the circuit breaker. `node` pins the call to one server. */
+/**
+ * A request to forward to another datacenter. If `probe` is set, the call bypasses the circuit breaker. `node` pins the
+ * call to one server.
+ */
 export type ProbeRequest = ForwardRequest & { readonly probe?: boolean; readonly node?: string }
 
 export interface RouterDependencies {
-  /** `members()` returns the same array until a member changes, which the router uses as a cache key. */
+  /**
+   * The WAN gossip pool. `members()` returns the same array until a member changes, so the router uses that array as a
+   * cache key.
+   */
   readonly wan: Pick<GossipPool, 'members' | 'coordinate' | 'coordinateOf'> | undefined
   readonly pool: RpcConnectionPool
   readonly dialer: RemoteDialer
@@ -78,8 +84,8 @@ export class WanRouter implements Router {
   }
 
   /**
-   * Handles a server that gossip reports as failed. Gossip can be wrong, so the server is pinged; if the ping fails,
-   * its pending calls are aborted and retried on another server where that is safe.
+   * Handles a server that gossip reports as failed. Gossip can be wrong, so the server is pinged. If the ping fails,
+   * the pending calls to that server are aborted, and those that are safe to retry are sent to another server.
    */
   async lost({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
     if (this.#preferred.get(datacenter)?.node === node) this.#preferred.delete(datacenter)
@@ -138,7 +144,7 @@ export class WanRouter implements Router {
         }
         last = rootCause(error)
         if (this.#preferred.get(datacenter)?.node === server.node) this.#preferred.delete(datacenter)
-        // A timed-out ping may mean a half-open connection, so make the next call dial a new one.
+        // A timed-out ping may mean a half-open connection, so drop the connection and let the next call dial again.
         if (request.probe && netError.is(error, 'RPC_TIMEOUT')) pool.drop({ datacenter, node: server.node })
         if (!mayRetry(error, request, servers.length)) break
       }
@@ -154,7 +160,10 @@ export class WanRouter implements Router {
     throw this.#unreachable(datacenter, last)
   }
 
-  /** Opens a stream to the first server that accepts it. Retrying the stream's contents is up to the caller. */
+  /**
+   * Opens a stream to the first server that accepts the stream. If the stream fails after it is open, the caller must
+   * retry.
+   */
   async open({ datacenter, protocol, signal }: StreamRequest): Promise<Duplex> {
     const { reachability, dialer, pool } = this.#dependencies
     let last: unknown
@@ -248,7 +257,7 @@ function mayRetry(error: unknown, { repeatable, probe }: ProbeRequest, servers: 
   return repeatable === true || probe === true
 }
 
-/** Unwraps the last gateway's error from the error that summarizes a dial. */
+/** Returns the last gateway's error, which a failed dial wraps in a summary error. */
 function rootCause(error: unknown): unknown {
   return netError.is(error, 'REMOTE_DC_UNREACHABLE') && error instanceof Error && error.cause ? error.cause : error
 }

@@ -14,7 +14,10 @@ import { type GossipEvent, type Member, type MemberEvent, TRUSTED_CAS_TAG } from
 /** Suffix of the `build` tag, where Consul puts its commit hash. */
 const HANSE_BUILD_SUFFIX = ':hanse'
 
-/** Named like Consul's feature flags, so that Consul servers accept and ignore it. */
+/**
+ * The gossip tag with the highest store schema version that a server can read. The tag is named like Consul's feature
+ * flags, so that Consul servers accept and ignore it.
+ */
 const SCHEMA_TAG = 'ft_schema'
 
 /** Advertises support for datacenter-scoped intention sources. */
@@ -38,7 +41,7 @@ export interface ServerTagOptions {
   readonly acls: boolean
   /** The highest store schema version that the server can read; LAN tags only. */
   readonly schema?: number
-  /** -1 if disabled. */
+  /** The server's gRPC port; -1 if gRPC is disabled. */
   readonly grpcPort: number
   readonly grpcTlsPort: number
 }
@@ -78,7 +81,10 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
 
 /** Length of the truncated hash of a CA's public key. */
 const CA_FINGERPRINT_BYTES = 8
-/** Gossip allows 512 bytes for all of a node's tags, so a server that trusts more CAs advertises none. */
+/**
+ * Maximum number of trusted CAs in a server's tags. Gossip allows 512 bytes for all of a node's tags, so a server that
+ * trusts more CAs than this advertises none.
+ */
 const MAX_ADVERTISED_CAS = 8
 
 /**
@@ -103,21 +109,22 @@ export interface ServerMember {
   readonly rpcPort: number
   readonly nodeId: string
   readonly build: string
-  /** Whether it runs Hanse rather than Consul. */
+  /** Whether the server runs Hanse rather than Consul. */
   readonly isHanse: boolean
   readonly federationStates: boolean
-  /** Whether it supports datacenter-scoped intention sources. */
+  /** Whether the server supports datacenter-scoped intention sources. */
   readonly callerDatacenters: boolean
-  /** The highest store schema version that it can read; 1 if not advertised. */
+  /** The highest store schema version that the server can read; 1 if not advertised. */
   readonly schema: number
-  /** Whether its datacenter has ACLs enabled; undefined if not advertised. */
+  /** Whether the server's datacenter has ACLs enabled; undefined if not advertised. */
   readonly acls: boolean | undefined
   readonly status: Member['status']
 }
 
 /**
- * Whether these DNS SANs belong to a server certificate, optionally of a given datacenter. Client agents and gateways
- * may have certificates from the same CA, but not with a server name.
+ * Whether these DNS SANs identify a server certificate. If `datacenter` is given, the server must be in that
+ * datacenter. Client agents and gateways may have certificates from the same CA, but their certificates have no server
+ * SAN.
  */
 export function isServerCertificate(dnsNames: readonly string[], domain: string, datacenter?: string): boolean {
   const end = `.${domain.toLowerCase()}`
@@ -184,7 +191,9 @@ export function datacentersWithoutServers(
   return [...new Set(datacenters)].filter((name) => !heard.has(name))
 }
 
-/** Whether an event involves a server. Most do not, since a datacenter may have thousands of client agents. */
+/**
+ * Whether a gossip event involves a server. Most events do not, since a datacenter may have thousands of client agents.
+ */
 export function concernsServers(event: GossipEvent): event is MemberEvent {
   return 'members' in event && event.members.some((member) => asServer(member) !== undefined)
 }

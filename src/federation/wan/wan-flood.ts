@@ -110,7 +110,10 @@ export class WanFlood {
     this.#schedule(failed ? RETRY_MS : INTERVAL_MS)
   }
 
-  /** Rejoining an existing member triggers a push/pull of the member lists. */
+  /**
+   * Syncs member lists with another local server by joining it again. Joining an existing member triggers a gossip
+   * push/pull.
+   */
   async #syncWithSibling(): Promise<void> {
     const { lan, wan, log } = this.#dependencies
     const all = siblings(this.#datacenter, lan.localName, lan.members())

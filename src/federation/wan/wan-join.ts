@@ -27,11 +27,14 @@ export interface WanJoinDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** Whether the datacenter is in the pool. */
+  /** Whether the target datacenter is in the WAN pool. */
   readonly joined: () => boolean
 }
 
-/** Maintains WAN pool membership with one datacenter: the primary, or one chosen by wan-rejoin.ts. */
+/**
+ * Joins one datacenter in the WAN pool, and rejoins it when needed. The datacenter is either the primary or chosen by
+ * wan-rejoin.ts.
+ */
 export class WanJoin {
   readonly #datacenter: string
   readonly #dependencies: WanJoinDependencies

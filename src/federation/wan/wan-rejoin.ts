@@ -2,9 +2,9 @@
  * Rejoins previously known datacenters after a restart, using the stored federation states.
  *
  * The WAN pool is empty at startup, and joining through the primary is not always enough. While the primary is down, a
- * secondary cannot learn of other datacenters from it. And no datacenter can find a restarted primary whose gateway
- * address has changed. So each known datacenter is joined through its stored gateways until one of its servers is in
- * the pool.
+ * secondary cannot learn of other datacenters from the primary. And no datacenter can find a restarted primary whose
+ * gateway address has changed. So each known datacenter is joined through its stored mesh gateways until one of that
+ * datacenter's servers is in the pool.
  */
 import type { Clock, Logger, Random, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
@@ -13,8 +13,8 @@ import { WanJoin } from './wan-join.ts'
 /** How often to check for missing datacenters. */
 const CHECK_INTERVAL_MS = 1_000
 /**
- * Time allowed for gossip to announce a new datacenter. Without it, a thousand datacenters could all join the new one
- * at once.
+ * How long to wait for gossip to announce a new datacenter before joining it directly. Without this delay, a thousand
+ * datacenters could all join the new datacenter at once.
  */
 const GOSSIP_GRACE_MS = 5_000
 /** Maximum number of joins started per check. */
@@ -37,7 +37,7 @@ export class WanRejoin {
    */
   readonly #joins = new Map<string, WanJoin>()
   /**
-   * For each missing datacenter that has no join loop yet, when its absence was first noticed, on the monotonic clock.
+   * Maps each missing datacenter that has no join loop yet to the monotonic time at which it was first found missing.
    */
   #missing: ReadonlyMap<string, number> = new Map()
   readonly #watch: Timer
@@ -56,7 +56,10 @@ export class WanRejoin {
     })
   }
 
-  /** Sets the datacenters to join. One that has a member in the pool, even a member that has left, is skipped. */
+  /**
+   * Sets the datacenters to join. A datacenter that has a member in the WAN pool is skipped, even if that member has
+   * left.
+   */
   setDatacenters(datacenters: readonly string[]): void {
     this.#datacenters = new Set(datacenters)
     this.#check()
@@ -71,7 +74,8 @@ export class WanRejoin {
     }
     const nowMs = this.#dependencies.clock.nowMs()
     const missing = new Map<string, number>()
-    // With no other datacenter in the pool, gossip cannot announce anything.
+    // If no other datacenter is in the WAN pool, gossip cannot announce the missing datacenters, so there is no reason
+    // to wait.
     const isAlone = this.#inPool().size <= 1
     // One successful join usually reveals all other datacenters, and every join transfers the whole member list. So
     // start more joins only while earlier ones have not succeeded.

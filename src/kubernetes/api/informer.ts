@@ -11,7 +11,7 @@ const GONE = 410
 
 export interface InformerOptions<T> extends ListOptions<T> {
   readonly resource: Resource
-  /** Restricts the informer to one namespace; by default it watches all of them. */
+  /** Restricts the informer to one namespace. By default, the informer watches all namespaces. */
   readonly namespace?: string
   /** Called after every change, and after the initial list. */
   readonly onChange: () => void
@@ -40,7 +40,10 @@ export class Informer<T extends KubeObject> {
     void this.#listAndWatch()
   }
 
-  /** Resolves once the initial list has been loaded; rejects with the signal's reason. */
+  /**
+   * Resolves once the initial list has been loaded. Rejects with the abort reason if the informer's signal aborts
+   * first.
+   */
   get ready(): Promise<void> {
     return externalWait(this.#ready)
   }

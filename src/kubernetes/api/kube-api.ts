@@ -61,10 +61,10 @@ export interface WatchEvent<T> {
 
 /** API server address and credentials. */
 export interface KubeApiOptions {
-  /** `https://host:port`. */
+  /** The API server's URL, as `https://host:port`. */
   readonly server: string
   readonly caPem: string
-  /** Called before each request, because ServiceAccount tokens are rotated every hour. */
+  /** Returns the bearer token. Called before each request, because ServiceAccount tokens are rotated every hour. */
   readonly token: () => string
 }
 
@@ -105,8 +105,8 @@ export class KubeApi {
   }
 
   /**
-   * Returns a client that shares the connection pool and fails all its requests, including those in flight, once the
-   * signal aborts.
+   * Returns a client that shares this client's connection pool. Once `signal` aborts, all requests of the returned
+   * client fail, including those in flight.
    */
   until(signal: AbortSignal): KubeApi {
     const scoped = new KubeApi(this.#options, this.#agent)

@@ -6,7 +6,10 @@ import type { ControllerSettings, SecretKey } from '../controller/settings.ts'
 
 const key = (secretName: string, secretKey: string): SecretKey => ({ secretName, secretKey })
 
-/** The Secret named in the Helm values, or else the one that the controller generates. */
+/**
+ * Returns the Secret key named in the Helm values or, if none is named, the key of the Secret that the controller
+ * generates.
+ */
 const orGenerated = (named: SecretKey, own: SecretKey): SecretKey =>
   named.secretName === '' ? own : key(named.secretName, named.secretKey || own.secretKey)
 

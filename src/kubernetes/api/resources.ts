@@ -57,7 +57,7 @@ export const MUTATING_WEBHOOKS: Resource = {
 
 export interface Secret extends KubeObject {
   readonly type?: string
-  /** Values in base64. */
+  /** The Secret's values by key, base64-encoded. */
   readonly data?: Readonly<Record<string, string>>
 }
 
@@ -107,8 +107,8 @@ export const isReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
 /**
- * Whether the pod mounts the Secret and one of its containers has started. That proves that the Secret existed, because
- * the kubelet mounts volumes before it starts containers.
+ * Whether the pod mounts the Secret and one of the pod's containers has started. A started container proves that the
+ * Secret existed, because the kubelet mounts volumes before it starts containers.
  */
 export const hasStartedWithSecret = (secret: string, { spec, status }: Pod): boolean =>
   spec?.volumes?.some((volume) => volume.secret?.secretName === secret) === true &&

@@ -51,7 +51,7 @@ interface File {
   readonly read: ConfigMap | undefined
 }
 
-/** New content for a key; null deletes it. */
+/** New content for a ConfigMap key. Null content deletes the key. */
 interface Edit extends File {
   readonly text: string | null
   readonly annotations?: Readonly<Record<string, string | null>>
@@ -66,7 +66,8 @@ async function fileOf(configMap: string, key: string, tools: Tools): Promise<Fil
 }
 
 /**
- * Treats a ConfigMap that RBAC forbids reading as absent, so the user only needs access to the ConfigMap being edited.
+ * Reads one key of a ConfigMap. If RBAC forbids the read, the ConfigMap is treated as absent, so that the user only
+ * needs access to the ConfigMap being edited.
  */
 function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<File> {
   return fileOf(configMap, key, tools).catch((error: unknown) => {
@@ -75,7 +76,10 @@ function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<Fi
   })
 }
 
-/** The domain's key in `coredns-custom`, and whether the Corefile imports it. */
+/**
+ * Reads the domain's key in the `coredns-custom` ConfigMap, and reports whether the Corefile imports that ConfigMap's
+ * server blocks.
+ */
 async function customFileOf(main: File, domain: string, tools: Tools) {
   const imports = parseCorefile(textOf(main) ?? '')?.imports ?? []
   const isManaged = imports.some((pattern) => pattern.endsWith('custom/*.server'))
@@ -91,7 +95,8 @@ function withoutBlock(file: File, domain: string): Edit {
 }
 
 /**
- * `serve_stale … verify` is safe in CoreDNS 1.9.3 and later. An image whose tag has no version is assumed to be recent.
+ * Whether a CoreDNS image supports `serve_stale … verify`, which requires CoreDNS 1.9.3 or later. An image whose tag
+ * has no version is assumed to be recent.
  */
 function canVerify(image: string): boolean {
   const [, minor = '99', patch = '0'] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
@@ -99,8 +104,8 @@ function canVerify(image: string): boolean {
 }
 
 /**
- * Computes the edits to the Corefile and to `coredns-custom`. The domain's server block belongs in only one of them,
- * and is first removed from the other, so that CoreDNS never loads the zone twice.
+ * Computes the edits to the Corefile and to `coredns-custom`. The domain's server block belongs in only one of the two
+ * files. The block is first removed from the other file, so that CoreDNS never loads the zone twice.
  */
 async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const { domain } = forwarded

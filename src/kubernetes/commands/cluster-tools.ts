@@ -7,7 +7,9 @@ import { spawn } from 'node:child_process'
 import { environment } from '#base'
 import { kubernetesError } from '../errors.ts'
 
-/** Enough for `helm install` to render a chart, and for a slow API server. */
+/**
+ * Timeout for one kubectl or helm command. Long enough for `helm install` to render a chart, and for a slow API server.
+ */
 const TIMEOUT_MS = 120_000
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 
@@ -37,7 +39,7 @@ export class ClusterTools {
     this.signal = signal
   }
 
-  /** The cluster's name in messages. */
+  /** The cluster's name, as shown in messages to the user. */
   get name(): string {
     return this.context ?? 'the current context'
   }
@@ -100,7 +102,8 @@ export class ClusterTools {
     const command =
       args.find((arg, at) => !arg.startsWith('-') && !/^--(?:context|namespace)$/.test(args[at - 1] ?? '')) ?? ''
     child.on('error', (error: NodeJS.ErrnoException) => {
-      // A killed process may still be cleaning up, so wait for 'close' before another can start.
+      // A killed process may still be cleaning up. Wait for its 'close' event, so that the next command does not start
+      // before the process has exited.
       if (child.pid !== undefined) return
       if (error.code === 'ENOENT') reject(kubernetesError('TOOL_MISSING', { program }, error))
       else reject(kubernetesError('TOOL_FAILED', { program, command, reason: error.message }, error))

@@ -20,9 +20,9 @@ export interface ForwardedDomain {
 export interface CoreDnsContext {
   /** Name of the ConfigMap that holds the file, for error messages. */
   readonly configMap?: string
-  /** The blocks of the other files that CoreDNS loads. */
+  /** The server blocks in the other configuration files that CoreDNS loads. */
   readonly otherBlocks?: readonly ServerBlock[]
-  /** False for a CoreDNS that rejects `serve_stale … verify`. */
+  /** False if the installed CoreDNS version rejects `serve_stale … verify`. */
   readonly canVerify?: boolean
 }
 

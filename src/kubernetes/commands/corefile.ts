@@ -9,7 +9,7 @@
 export interface ServerBlock {
   /** The block's zone keys as written, e.g. `dns://example.org:53`. */
   readonly keys: readonly string[]
-  /** The words of each plugin line, without the plugin's own block. */
+  /** The server block's plugin lines, each split into words. A plugin's nested `{ … }` options are omitted. */
   readonly directives: readonly (readonly string[])[]
   /** `start` is the offset of the block's first key, and `end` is the offset just after its closing brace. */
   readonly start: number

@@ -73,8 +73,8 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const secret = parseFederationSecret(await read(), `Secret ${secretName}`)
   const manifest = renderFederationSecret(secret, secretName, namespace)
   await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
-  // Read the release's values again, since minutes may have passed. This must happen before install(), which may delete
-  // the only Helm release Secret that records them.
+  // Read the Helm release's values again, since minutes may have passed. Read them before calling install(), which may
+  // delete the only Helm release Secret that records the values.
   const present = await valuesOfRelease(options.release, secondary.tools)
   print(
     `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
@@ -138,8 +138,8 @@ async function preflightBothClusters({ primary, secondary, release, chart }: Fed
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
-    // Use a placeholder, because the federation secret does not exist yet. Only the set of keys that it will have
-    // matters here.
+    // Use a placeholder, because the federation secret does not exist yet. This check depends only on which keys the
+    // secret has, not on their values.
     const secret = {
       caCert: '',
       caKey: '',
@@ -191,8 +191,8 @@ async function install(
     print(
       `   Release "${release}" is locked by a running or killed helm process; waiting up to ${HELM_BUSY_TIMEOUT_SECONDS} s`,
     )
-    // The Secret in which Helm records a pending operation. A killed Helm process leaves it behind, which blocks all
-    // later operations.
+    // Selects the Secret in which Helm records a pending operation. A killed Helm process leaves that Secret behind,
+    // and the Secret then blocks all later Helm operations on the release.
     const record = ['secret', '--selector', `owner=helm,name=${release},status in (${PENDING})`]
     const deadlineMs = clock.nowMs() + HELM_BUSY_TIMEOUT_SECONDS * 1_000
     while (clock.nowMs() < deadlineMs && (await tools.kubectl(['get', ...record, '--output', 'name'])) !== '') {

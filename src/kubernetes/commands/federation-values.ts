@@ -63,13 +63,14 @@ export function primaryValues(present: Values | undefined, datacenter: string): 
     acls: { manageSystemACLs: true },
     ...(hasKey ? {} : { gossipEncryption: { autoGenerate: true } }),
   }
-  // Do not enable gossip encryption or ACLs on a primary that is already federated. Its secondaries lack the key and
-  // tokens, and would be disconnected.
+  // Do not enable gossip encryption or ACLs on a primary that is already federated. The existing secondaries lack the
+  // gossip key and ACL tokens, and would be disconnected.
   return merged(baseOf(present, datacenter), { global: merged(needed, isFederated(present) ? {} : protection) })
 }
 
 /**
- * Whether a Helm release has its own CA or gossip key. To become a secondary, it must replace them with the primary's.
+ * Whether a Helm release has its own CA or gossip key. To become a secondary, the release must replace its CA and
+ * gossip key with the primary's.
  */
 export function hasOwnKeys(present: Values | undefined): boolean {
   const hasKeys =
@@ -81,7 +82,8 @@ export function hasOwnKeys(present: Values | undefined): boolean {
 
 function isSecondary(present: Values | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
-  // If the Helm values name no primary datacenter, the chart uses the one in `server.extraConfig`.
+  // If `global.federation.primaryDatacenter` is not set, the chart uses the primary datacenter named in
+  // `server.extraConfig`.
   const primary = named('global.federation.primaryDatacenter')
   if (primary === '') return isFederated(present) && listAt(present, 'server.extraVolumes').some(isFederationVolume)
   return isFederated(present) && primary !== (named('global.datacenter') || 'dc1')
@@ -100,7 +102,10 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
   const { datacenter, secret, secretName, apiUrl } = joining
   const volumes = listAt(present, 'server.extraVolumes')
   const replaced = volumes.filter((volume) => isFederationVolume(volume) || at(volume, 'name') === secretName)
-  /** An existing secondary that reads this value from a separate Secret continues to use that Secret. */
+  /**
+   * Points a credential's Helm value at the federation secret. An existing secondary that reads the credential from a
+   * separate Secret continues to use that Secret.
+   */
   const inSecret = (path: string, secretKey: string): Values => {
     const named = at(present, `global.${path}.secretName`)
     const isKept = isSecondary(present) && named && !replaced.some((volume) => at(volume, 'name') === named)
@@ -112,7 +117,8 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
     federation: {
       primaryDatacenter: secret.serverConfig.primaryDatacenter,
       createFederationSecret: false,
-      // Prefer an explicitly configured URL: the primary may not be able to reach the one in the kubeconfig.
+      // Prefer an explicitly configured Kubernetes API URL: the primary may not be able to reach the URL in the
+      // kubeconfig.
       k8sAuthMethodHost: at(present, 'global.federation.k8sAuthMethodHost') || apiUrl,
     },
     acls: {

@@ -4,7 +4,7 @@
 
 /** The result of one check. */
 export interface Finding {
-  /** `warning`: possibly intentional, or impossible to verify from here. */
+  /** The severity. `warning` means that the condition may be intentional, or that the check could not verify it. */
   readonly level: 'ok' | 'warning' | 'problem'
   /** The subject of the check. */
   readonly what: string

@@ -14,7 +14,9 @@ export interface PodCall {
   /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
   readonly service: string
-  /** The service's datacenter; undefined uses the datacenter of the pod's upstream. */
+  /**
+   * The called service's datacenter. If undefined, the datacenter is taken from the pod's upstream for that service.
+   */
   readonly datacenter: string | undefined
   readonly release: string | undefined
 }

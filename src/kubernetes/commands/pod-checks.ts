@@ -69,8 +69,8 @@ export async function podChecks(
 }
 
 /**
- * Returns a pod's proxies, recognized by IDs that start with the pod's name. Another pod's name can start with this
- * pod's name too (`web` and `web-2`), so that other pod's proxies are excluded.
+ * Returns a pod's proxies, which are the proxies whose IDs start with the pod's name. One pod's name can be a prefix of
+ * another's (`web` and `web-2`), so proxies that belong to a pod with such a longer name are excluded.
  */
 function proxiesOf(
   { metadata: { name, namespace }, spec }: MeshPod,

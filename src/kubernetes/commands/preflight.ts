@@ -38,7 +38,7 @@ export interface PreflightOptions {
 
 /** The result of rendering the chart. */
 export interface RenderedChart {
-  /** The rendered controller settings, which describe the datacenter. */
+  /** The controller settings from the rendered manifests. These settings describe the datacenter. */
   readonly settings: ControllerSettings
   readonly objects: readonly KubeObject[]
 }
@@ -129,12 +129,12 @@ export function helmValuesInput({
   readonly input: string
 } {
   const files = [...(values === undefined ? [] : ['-']), ...valuesFiles].flatMap((file) => ['--values', file])
-  // JSON quotes every string. In YAML, Helm would read a bare `no` or `on` as a boolean.
+  // Pass the values as JSON, which quotes every string. In YAML, Helm would read a bare `no` or `on` as a boolean.
   const input = values ? JSON.stringify(values) : ''
   return { args: [...files, ...set.flatMap((value) => ['--set', value])], input }
 }
 
-/** Parses manifests; undefined if they were not rendered from this chart. */
+/** Parses rendered manifests; undefined if they were not rendered from the Hanse chart. */
 function renderedIn(text: string): RenderedChart | undefined {
   const documents: readonly (KubeObject | null)[] = parseAllDocuments(text).map((document) => document.toJS())
   const objects = documents.filter((object) => object !== null)
@@ -317,7 +317,10 @@ async function checkSecondary(
   return findings
 }
 
-/** Checks that a URL points to this cluster's API server, by verifying its certificate against the cluster CA. */
+/**
+ * Checks that a URL points to this cluster's API server, by verifying the TLS certificate served at that URL against
+ * the cluster CA.
+ */
 async function checkApiUrl(host: string, tools: ClusterTools): Promise<Finding> {
   const what = 'global.federation.k8sAuthMethodHost'
   interface RootCa {

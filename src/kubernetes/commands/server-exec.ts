@@ -34,7 +34,7 @@ export async function execInServer(
     : ''
   if (token === undefined)
     return unusableToken(settings, key, `key "${key.secretKey}" not found in Secret "${key.secretName}"`)
-  // Pass the token on stdin, because other processes on the node can see arguments.
+  // Pass the token on stdin, because other processes on the node can see command-line arguments.
   const script = `CONSUL_HTTP_TOKEN=$(cat) ${command} 2>&1 || true`
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
   const output = await tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })

@@ -49,7 +49,7 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
   if (!byHelm) print(`No release "${release}" is installed in namespace "${tools.namespace}"`)
   else {
     const args = ['uninstall', release, '--wait', '--timeout', `${TERMINATION_TIMEOUT_SECONDS}s`]
-    // Drop Helm's list of retained resources; a complete list is printed below.
+    // Drop the list of retained resources from Helm's output, because this command prints a complete list below.
     const [summary = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
     // Helm does not wait for pods, and gateway pods are still draining connections.
     await waitForPodsDeleted(`app=consul,release=${release}`, tools)
@@ -60,7 +60,8 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
       messageOf(error),
     )
     if (changed === true) print(`Cluster DNS no longer forwards "${settings.domain}"`)
-    // Not fatal: a user who cannot read the DNS configuration has usually not changed it either.
+    // A failed check is not fatal: a user who cannot read the cluster DNS configuration has usually not set up DNS
+    // forwarding either.
     else if (changed !== false) print(`Failed to check whether cluster DNS forwards "${settings.domain}": ${changed}`)
   }
   const volumes = await namesOf(['persistentvolumeclaims', '--selector', `app=consul,release=${release}`], tools)
@@ -123,8 +124,8 @@ async function secretsOf(
 }
 
 /**
- * Returns the CRDs to delete with this release. A cluster's CRDs belong to one release, and deleting them deletes their
- * objects in all namespaces.
+ * Returns the CRDs to delete with this Helm release. A cluster's CRDs belong to one release, and deleting a CRD deletes
+ * its custom resources in all namespaces.
  *
  * @param isFromManifests - whether the release was applied as plain manifests, which have no ownership annotations
  */
@@ -165,8 +166,8 @@ async function waitForPodsDeleted(selector: string, tools: ClusterTools): Promis
 }
 
 /**
- * Removes the controller's finalizer from all custom resources. Without a controller, their deletion would hang
- * forever.
+ * Removes the controller's finalizer from all custom resources. Otherwise, with the controller stopped, deleting a
+ * custom resource would hang forever.
  */
 async function removeFinalizers(tools: ClusterTools): Promise<void> {
   for (const { plural } of CUSTOM_RESOURCES) {

@@ -9,7 +9,7 @@ export interface ReleaseSnapshot {
   readonly servers: number
 }
 
-/** Measured from a server's shutdown until its new pod is ready. */
+/** Typical duration of a server restart, measured from the server's shutdown until its new pod is ready. */
 const RESTART_DURATION = '5 to 15 seconds'
 
 /**

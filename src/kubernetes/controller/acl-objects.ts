@@ -25,7 +25,7 @@ export interface PolicyObject extends NamedObject {
 }
 
 export interface RoleObject extends NamedObject {
-  /** Names of policies. */
+  /** Names of the policies that the role links to. */
   readonly Policies: readonly string[]
 }
 
@@ -60,7 +60,10 @@ export interface DesiredAcl {
   readonly policies: readonly PolicyObject[]
   readonly roles: readonly RoleObject[]
   readonly here: AclObjects
-  /** Objects that a secondary needs in the primary, where its components log in to get global tokens. */
+  /**
+   * The ACL objects that a secondary needs in the primary, where the secondary's components log in to get global
+   * tokens.
+   */
   readonly inPrimary: AclObjects
   /** The anonymous token's policy; undefined if the controller does not manage it. */
   readonly anonymous: PolicyObject | undefined
@@ -71,21 +74,25 @@ export const APPLICATION_AUTH_METHOD = 'consul-k8s-auth-method'
 const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 
-/** Mesh gateways read nodes and services and report their traffic. The controller registers them. */
+/**
+ * ACL rules of mesh gateways, which read nodes and services and report their traffic. Mesh gateways need no
+ * `service:write`, because the controller registers them in the catalog.
+ */
 const GATEWAY_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }
 event "mesh-gateway-traffic" { policy = "write" }`
 
 /**
  * ACL rules of an ingress or terminating gateway, which acts as a service and also discovers other services. A
- * terminating gateway terminates mTLS for its linked services, so it also needs access to their certificates.
+ * terminating gateway terminates mTLS for its linked services, so the gateway also needs access to those services'
+ * certificates.
  */
 function edgeGatewayRules(name: string, linked: readonly string[]): string {
   const own = [name, ...linked].map((service) => `service ${JSON.stringify(service)} { policy = "write" }`)
   return [...own, 'node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }'].join('\n')
 }
 
-/** Allows writing all kinds of config entries and registering gateways. */
+/** The controller's ACL rules, which allow writing all kinds of config entries and registering gateways. */
 const CONTROLLER_RULES = `operator = "write"
 mesh = "write"
 agent_prefix "" { policy = "read" }
@@ -99,9 +106,9 @@ const ANONYMOUS_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }`
 
 /**
- * The policy of a secondary's replication token. It lets the secondary replicate policies, roles, tokens and config
- * entries, and publish its mesh gateways to the primary. It also lets the secondary's controller check that its gossip
- * key matches the key in use.
+ * The policy of a secondary's replication token. The policy lets the secondary replicate policies, roles, tokens and
+ * config entries, and publish its mesh gateways to the primary. The policy also lets the secondary's controller check
+ * that the gossip key in the Secret matches the key that the servers use.
  */
 export const REPLICATION_POLICY: PolicyObject = {
   Name: 'acl-replication-token',
@@ -178,7 +185,8 @@ export function gatewayNameOfBindingRule(
 
 /** The binding rule that gives a pod the service identity named by its ServiceAccount. */
 export function applicationBindingRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
-  // Exclude API gateways: creating a Gateway must not prevent a service of the same name from logging in.
+  // Leave API gateway names out of the reserved names: creating a Gateway must not prevent a service of the same name
+  // from logging in.
   const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
   return {
     AuthMethod: APPLICATION_AUTH_METHOD,

@@ -61,10 +61,13 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
  */
 const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
 
-/** The policy or role that the controller created earlier, if any, and the name to use when writing it. */
+/**
+ * The policy or role that the controller created earlier, if any, and the name under which to write the policy or role
+ * now.
+ */
 interface Slot<T> {
   readonly stored: T | undefined
-  /** Undefined if all candidate names are taken by other objects. */
+  /** The name to write under; undefined if all candidate names are taken by other ACL objects. */
   readonly name: string | undefined
 }
 
@@ -91,7 +94,7 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
 }
 
 /**
- * Creates a policy or restores its rules.
+ * Creates a policy, or resets an existing policy's rules to the desired ones.
  * @returns the policy's name
  * @throws ACL_NAME_TAKEN
  */
@@ -108,7 +111,7 @@ export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject):
 }
 
 /**
- * Creates a role or restores its policies.
+ * Creates a role, or resets an existing role's policy links to the desired ones.
  * @returns the role's name
  * @throws ACL_NAME_TAKEN
  */
@@ -250,7 +253,7 @@ async function reconcileBindingRule(
   else await client.expect('PUT', `/v1/acl/binding-rule/${there.ID}`, { query, body: { ...wanted, ID: there.ID } })
 }
 
-/** Adds a policy to the anonymous token, preserving its existing policies. */
+/** Adds a policy to the anonymous token, preserving the token's existing policies. */
 export async function reconcileAnonymousPolicy(client: HttpClient, policy: PolicyObject): Promise<void> {
   const name = await reconcilePolicy(client, policy)
   const token = await find(client, ANONYMOUS_TOKEN)
@@ -264,7 +267,7 @@ export async function reconcileAnonymousPolicy(client: HttpClient, policy: Polic
   await client.expect('PUT', ANONYMOUS_TOKEN.path, { body })
 }
 
-/** Creates a token with the given SecretID and one policy, unless it already exists. */
+/** Creates a token with the given SecretID and one policy, unless the token already exists. */
 export async function ensureToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
   const Name = await reconcilePolicy(client, policy)
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })

@@ -85,7 +85,9 @@ export class AdmissionServer {
     for (const configuration of this.#configurations) configuration.trigger()
   }
 
-  /** Resolves after the signal is aborted. */
+  /**
+   * Waits for the reconcilers to stop, which they do once the abort signal fires, and then closes the webhook server.
+   */
   async close(): Promise<void> {
     await Promise.all([this.#certificate, ...this.#configurations].map(({ done }) => done))
     await this.#webhook.close()

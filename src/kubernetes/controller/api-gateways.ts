@@ -65,9 +65,12 @@ import {
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
-/** In write order: an entry comes after the entries that it references. */
+/**
+ * Config entry kinds in the order in which they are written, so that an entry is written after the entries that it
+ * references.
+ */
 const ENTRY_KINDS = ['file-system-certificate', KIND, 'http-route', 'tcp-route'] as const
-/** Small, because a Secret can be up to 1 MiB. */
+/** Page size for listing Secrets. It is small, because a Secret can be up to 1 MiB. */
 const SECRETS_PAGE_SIZE = 20
 const NO_LABELS = {}
 
@@ -86,13 +89,13 @@ export class ApiGateways {
   readonly #namespaces: Informer<KubeObject>
   readonly #certificates: Informer<Secret>
   /**
-   * Informers for the kinds of objects that run a gateway. They watch the whole Helm release namespace, so that objects
-   * with other owners are detected and not overwritten.
+   * Informers for the Kubernetes resources that make up a gateway workload. The informers watch the Helm release's
+   * whole namespace, so that objects with other owners are detected and not overwritten.
    */
   readonly #workloads: readonly { readonly resource: Resource; readonly cache: Informer<KubeObject> }[]
   readonly #services: Informer<Service>
   readonly #deployments: Informer<KubeObject>
-  /** The Services of all namespaces. */
+  /** Informer for the Kubernetes Services in all namespaces, which routes may use as backends. */
   readonly #backends: Informer<Service>
   readonly #pods: Informer<Pod>
   #plan: GatewayApiPlan | undefined
@@ -123,7 +126,7 @@ export class ApiGateways {
     this.#backends = all(SERVICES)
     this.#services = local(SERVICES)
     this.#deployments = local(DEPLOYMENTS)
-    // The ServiceAccount comes first, since pods cannot start without it.
+    // List the ServiceAccount first, since pods cannot start without their ServiceAccount.
     this.#workloads = [
       { resource: SERVICE_ACCOUNTS, cache: local(SERVICE_ACCOUNTS) },
       { resource: SERVICES, cache: this.#services },
@@ -223,8 +226,8 @@ export class ApiGateways {
       const object = objects.find(({ kind }) => kind === resource.kind)
       if (object === undefined) continue
       const there = cache.get(object.metadata.name, namespace)
-      // Another owner created an object with this name after the plan was computed. Skip it; the next plan rejects the
-      // Gateway.
+      // Another owner created an object with this name after the plan was computed. Leave that object unchanged; the
+      // next plan will reject the Gateway.
       if (there !== undefined && !isWorkloadOf(release, there)) return
       if (resource === SERVICE_ACCOUNTS) {
         // A ServiceAccount has no fields to update.
@@ -334,7 +337,10 @@ export class ApiGateways {
     if (failures.length > 0) throw failures[0]
   }
 
-  /** The gateways that can be deployed. Kubernetes rejects a Service without ports. */
+  /**
+   * The gateways that can be deployed. Gateways without ports are left out, because Kubernetes rejects a Service
+   * without ports.
+   */
   #deployable(): readonly GatewayPlan[] {
     return (this.#plan?.gateways ?? []).filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
   }

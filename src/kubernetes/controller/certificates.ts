@@ -2,8 +2,8 @@
  * Creates and renews a Helm release's TLS certificates: the CA, the server certificate and the admission webhook's
  * certificate.
  *
- * The CA certificate and its key are stored in the same Secret, so that a controller crash cannot leave one without the
- * other. A second Secret holds just the CA certificate, for distribution.
+ * The CA certificate and its private key are stored in the same Secret, so that a controller crash cannot leave one
+ * without the other. A second Secret holds just the CA certificate, for distribution.
  */
 import { X509Certificate } from 'node:crypto'
 import type { Clock } from '#base'
@@ -13,7 +13,10 @@ import { kubernetesError } from '../errors.ts'
 import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 
-/** Servers reload their certificate without a restart, so it does not need a long lifetime. */
+/**
+ * Validity period of the server certificate. It need not be long, because servers reload a renewed certificate without
+ * a restart.
+ */
 const SERVER_DAYS = 365
 const WEBHOOK_DAYS = 365
 /**
@@ -27,7 +30,7 @@ export interface CertificatesDependencies {
   readonly clock: Clock
 }
 
-/** The issuer and names that a certificate must have to avoid being reissued. */
+/** The issuer and SANs that a certificate must have to avoid being reissued. */
 interface CertificateNames {
   readonly caPem: string
   readonly commonName: string

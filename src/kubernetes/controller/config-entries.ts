@@ -174,14 +174,14 @@ function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: Entr
 export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
   Meta?.[SOURCE_META] === KUBERNETES_SOURCE && (Meta[DATACENTER_META] ?? datacenter) === datacenter
 
-/** Writes an entry with check-and-set against the stored version. */
+/** Writes a config entry with check-and-set against the stored entry's ModifyIndex. */
 export async function writeEntry(
   entry: ConfigEntry,
   there: ConfigEntry | undefined,
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
 ): Promise<void> {
-  // Another client may be writing the entry concurrently.
+  // Use check-and-set, because another client may be writing the entry concurrently.
   const query = { dc: primaryDatacenter, cas: there?.ModifyIndex ?? 0 }
   const written = await client.send('PUT', { path: '/v1/config', kind: bool }, { query, body: bodyOf(entry) })
   if (!written) throw new Error('the config entry was modified concurrently')
@@ -198,7 +198,7 @@ export async function removeEntry(
   if (!deleted) throw new Error('the config entry was modified concurrently')
 }
 
-/** Adds the finalizer, so that Kubernetes does not remove the object before its entry is deleted. */
+/** Adds the finalizer, so that Kubernetes does not remove the custom resource before its config entry is deleted. */
 async function addFinalizer(kind: CustomResourceKind, { metadata }: CustomObject, api: KubeApi): Promise<void> {
   const { finalizers = [], resourceVersion } = metadata
   if (finalizers.includes(FINALIZER)) return
@@ -264,8 +264,8 @@ async function updateStatus(
 const isDeleted = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
 
 /**
- * Sorts oldest first, with deleted objects last. The first object with a given name owns the entry; later ones are
- * reported as duplicates.
+ * Sorts custom resources oldest first, with those being deleted last. The first resource with a given name owns the
+ * config entry; later resources are reported as duplicates.
  */
 function byAge(a: CustomObject, b: CustomObject): number {
   if (isDeleted(a) !== isDeleted(b)) return isDeleted(a) ? 1 : -1

@@ -64,7 +64,10 @@ export interface ControllerOptions {
   /** Name of this pod. */
   readonly identity: string
   readonly webhookPort: number
-  /** CA of this cluster's API server, which the Hanse servers call to verify logins. */
+  /**
+   * The CA certificate of this cluster's Kubernetes API server. The Hanse servers call that API server to verify
+   * logins.
+   */
   readonly clusterCaPem: string
 }
 

@@ -1,8 +1,9 @@
 /**
- * Registers this cluster's gateways in the catalog: one service instance per pod, with its current address and a health
- * check that mirrors pod readiness.
+ * Registers this cluster's gateways in the catalog: one service instance per pod, with the pod's current address and a
+ * health check that mirrors pod readiness.
  *
- * No agent runs for them, so they are registered on a synthetic node per Kubernetes node, `<node>-virtual`.
+ * No agent runs for gateway pods, so they are registered on a synthetic catalog node, `<node>-virtual`, one per
+ * Kubernetes node.
  */
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
@@ -147,7 +148,10 @@ export async function deregisterObsoleteGateways(client: HttpClient, namesOf: ()
   }
 }
 
-/** A pod can copy the meta key into its own metadata, but it cannot register with a gateway kind. */
+/**
+ * Whether the controller registered an instance as a gateway. The meta key alone is not proof, because an application
+ * pod can copy that key into its own metadata. But an application pod cannot register with a gateway kind.
+ */
 const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
   ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED_META_KEY] !== undefined
 

@@ -146,8 +146,8 @@ export class GatewayTasks {
     this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, { labelSelector }, namespace)
     return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
-      // Wait until the Gateway objects have been read for the first time, or existing API gateways would be mistaken
-      // for deleted ones.
+      // Wait until the Gateway objects have been read for the first time. Otherwise, existing API gateways would be
+      // mistaken for deleted gateways.
       await this.#apiGatewaysKnown.promise
       const names = () => [
         ...(meshGateway.enabled ? [meshGateway.service] : []),

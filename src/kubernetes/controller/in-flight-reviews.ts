@@ -1,7 +1,7 @@
 /**
  * Limits the number and total size of in-flight admission reviews. The limits allow hundreds of small reviews at once.
- * They are needed because any pod can reach the webhook port, and could otherwise exhaust the controller's memory or
- * starve other requests.
+ * Without limits, any pod could exhaust the controller's memory or starve other requests, because every pod can reach
+ * the webhook port.
  */
 import type { IncomingMessage } from 'node:http'
 
@@ -12,7 +12,10 @@ import type { IncomingMessage } from 'node:http'
 export const MAX_REVIEWS = 256
 const MAX_BYTES = 32 * 1024 * 1024
 
-/** Evicts the oldest review when there are too many, and the largest when their total size is too high. */
+/**
+ * Tracks in-flight admission reviews. Evicts the oldest review when there are too many, and the largest review when
+ * their total size is too high.
+ */
 export class InFlightReviews {
   /** Bytes received per request, oldest first. */
   readonly #bytes = new Map<IncomingMessage, number>()

@@ -50,11 +50,11 @@ export class LeaderTasks {
     return this.#all
   }
 
-  /** Starts a reconcile task. Its failures are reported as a Kubernetes Event on the server Service. */
+  /** Starts a reconcile task. The task's failures are reported as a Kubernetes Event on the Hanse servers' Service. */
   start(name: string, everyMs: number, run: ReconcileTask['run']): Reconciler {
     const { name: prefix, namespace } = this.settings
     const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
-    // Serialize the writes, so that the Event shows the latest state.
+    // Serialize the writes to the Kubernetes Event, so that the Event ends up with the task's latest state.
     let reported = Promise.resolve()
     const onProblem = (problem: unknown) => {
       reported = reported.then(() => reportTaskEvent(target, name, problem, this.dependencies))

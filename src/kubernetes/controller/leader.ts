@@ -2,7 +2,8 @@
  * Leader election between controller replicas, using a Kubernetes Lease. Standby replicas take over when the Lease is
  * released or expires.
  *
- * Node clocks can be skewed, so the age of a renewal is measured on the local clock, from when the change was observed.
+ * Node clocks can be skewed, so a replica ignores the renewal time stored in the Lease. Instead, the replica measures
+ * on its own clock how long ago it last saw the Lease change.
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
@@ -19,7 +20,10 @@ const RENEW_DEADLINE_MS = 10_000
 const POLL_INTERVAL_MS = 2_000
 /** How soon a failed renewal is retried. */
 const RETRY_MS = 1_000
-/** How long work may take to stop before the election continues without it. */
+/**
+ * How long to wait for the leader's `work` callback to stop after it is aborted. After that, leader election continues
+ * without waiting.
+ */
 const STOP_TIMEOUT_MS = 5_000
 
 /** The Lease to compete for, and this replica's identity. */
@@ -84,7 +88,10 @@ export async function runWithLeaderElection(
   }
 }
 
-/** Waits for work, but no longer than STOP_TIMEOUT_MS after the signal is aborted. */
+/**
+ * Waits for the `working` promise, but no longer than STOP_TIMEOUT_MS after the signal is aborted. Returns whether the
+ * promise resolved in time.
+ */
 async function stopsInTime(working: Promise<void>, signal: AbortSignal, clock: Clock): Promise<boolean> {
   const over = new AbortController()
   const timeout = aborted(signal).then(() => sleep(clock, STOP_TIMEOUT_MS, over.signal))
@@ -116,7 +123,8 @@ class Election {
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
       if (lease !== undefined && !this.#isFree(lease)) return undefined
-      // Count from when the request is sent: other replicas may see the write long before the response arrives.
+      // Measure the Lease's validity from when the request is sent: other replicas may see the write long before the
+      // response arrives.
       const sentMs = clock.nowMs()
       const written =
         lease === undefined

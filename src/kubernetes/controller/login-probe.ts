@@ -21,7 +21,7 @@ const EXPECTED_DENIAL = /Permission denied$/
 const PREAMBLE = /^.*auth method "[^"]*"(?: refused the bearer token)?: /s
 
 interface Probe {
-  /** The datacenter where the auth method is. */
+  /** The primary datacenter, which holds the auth method. */
   readonly primary: string
   /** The datacenter whose Kubernetes API is called. */
   readonly secondary: string
@@ -42,7 +42,8 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
   if (response.status !== 200) {
     throw kubernetesError('LOGINS_UNCHECKED', { primary, secondary, method, reason: text.replace(PREAMBLE, '') })
   }
-  // An operator has added a binding rule for this account, so a token was issued: log out again.
+  // The login succeeded, because an operator has added a binding rule for this ServiceAccount. Log out to destroy the
+  // issued token.
   const { SecretID } = client.decode(LOGIN, response, 'POST')
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }

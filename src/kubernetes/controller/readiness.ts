@@ -17,18 +17,24 @@ import type { Pod } from '../api/resources.ts'
  */
 export const BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
 
-/** Longer than volume provisioning usually takes, so that readiness does not flap during a normal installation. */
+/**
+ * How long a server pod may be unschedulable before the controller reports ready anyway. Longer than volume
+ * provisioning usually takes, so that readiness does not flap during a normal installation.
+ */
 const SCHEDULING_GRACE_MS = 30_000
 
 /** The facts that readiness depends on. */
 export interface ReadinessFacts {
   /** Whether the webhook is serving and its CA has been written to the `caBundle` of the webhook configurations. */
   readonly isAdmitting: boolean
-  /** Whether the wait for the ACL bootstrap is over: it has completed, or this replica is exempt from waiting. */
+  /**
+   * Whether the wait for the ACL bootstrap is over: either the bootstrap has completed, or this replica is exempt from
+   * waiting.
+   */
   readonly isBootstrapped: boolean
   /**
-   * The Hanse server pods. Undefined until they have been listed, and when pod admission does not depend on the
-   * controller's readiness.
+   * The Hanse server pods. Undefined until the pods have been listed. Also undefined if pod admission does not depend
+   * on the controller's readiness.
    */
   readonly serverPods: readonly Pod[] | undefined
 }

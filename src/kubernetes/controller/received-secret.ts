@@ -1,6 +1,6 @@
 /**
- * Validates the federation secret in a secondary. The secret must be complete and match this datacenter's settings, and
- * its CA must be the CA of the primary at the listed mesh gateway addresses.
+ * Validates the federation secret in a secondary. The secret must be complete and match this datacenter's settings. The
+ * secret's CA must also match the primary that responds at the secret's mesh gateway addresses.
  */
 import { type Clock, parseHostPort } from '#base'
 import { createCertificate } from '#codec'

@@ -29,8 +29,8 @@ export interface ReconcileTask {
   /** Reconciles once, and throws on failure. Must be idempotent. */
   run(signal: AbortSignal): Promise<void>
   /**
-   * Called with the error when it changes, and periodically while it persists. Called with undefined on the first
-   * success, and on each recovery from a failure.
+   * Called with the task's error whenever the error changes, and periodically while the error persists. Called with
+   * undefined on the first success, and on each recovery from a failure.
    */
   onProblem?(problem: unknown): void
 }
@@ -48,10 +48,10 @@ export class Reconciler {
   readonly #done: Promise<void>
   #triggered = Promise.withResolvers<void>()
   readonly #repeatFilter: RepeatFilter
-  /** Whether the last reported run succeeded; undefined before the first one. */
+  /** Whether the last reported run succeeded; undefined until a run has been reported. */
   #isHealthy: boolean | undefined
   #failingSinceMs: number | undefined
-  /** Undefined between runs. */
+  /** The progress of the current run; undefined between runs. */
   #progress: Progress | undefined
 
   constructor(task: ReconcileTask, dependencies: ReconcilerDependencies) {
@@ -71,12 +71,15 @@ export class Reconciler {
     return this.#task.name
   }
 
-  /** Whether the current run hangs for a reason inside this process. */
+  /** Whether the current run is stuck inside this process, as opposed to waiting for an external system. */
   get isStuck(): boolean {
     return (this.#progress?.stalledMs ?? 0) > STUCK_AFTER_MS
   }
 
-  /** Resolves when the signal aborts. A run in flight is abandoned, so its clients must be bound to the same signal. */
+  /**
+   * Resolves when the signal aborts. A run in flight is not awaited, so the API clients that the task uses must be
+   * canceled by the same signal.
+   */
   get done(): Promise<void> {
     return this.#done
   }
@@ -117,7 +120,8 @@ export class Reconciler {
       this.#failingSinceMs = undefined
       this.#repeatFilter.reset()
       if (this.#isHealthy) return
-      // The first success is not logged, but is still reported: it may have to clear an Event from a previous leader.
+      // The first success is not logged, but is still passed to `onProblem`, which may have to clear a Kubernetes Event
+      // left by a previous leader.
       if (this.#isHealthy === false) log.info(`reconciled ${name}`)
       this.#isHealthy = true
       onProblem?.(undefined)

@@ -6,7 +6,7 @@ import type { Clock } from '#base'
 
 /** A persistent failure is reported again after this time, because Kubernetes Events expire. */
 export const REPEAT_AFTER_MS = 2 * 60_000
-/** Maximum number of remembered messages. When it is reached, the set is cleared and each is reported once more. */
+/** Maximum number of remembered messages. At this limit the set is cleared, so each message is reported once more. */
 const MAX_TEXTS = 1_024
 const DURATION_PATTERN = /\b\d+(?:\.\d+)? ?m?s\b/g
 

@@ -1,8 +1,8 @@
 /**
- * Determines which Secrets a Helm release created, since only those may be deleted with it. No I/O.
+ * Determines which Secrets a Helm release created, since only those Secrets may be deleted with the release. No I/O.
  *
  * Ownership comes from `managedFields`. Labels are unreliable: they are copied along with a Secret between clusters,
- * and Consul's own chart uses the same ones.
+ * and Consul's own chart uses the same labels.
  *
  * Source: "Server-Side Apply", field management, https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
@@ -16,7 +16,10 @@ export const fieldManagerOf = (release: string): string => `hanse-${release}`
 /** Annotation that `kubectl apply` adds to user-applied objects. */
 const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
 
-/** The field manager that Kubernetes records when the client names none. Earlier Hanse versions named none. */
+/**
+ * The field manager that Kubernetes records when a client does not specify one, as was the case in earlier Hanse
+ * versions.
+ */
 const UNNAMED_FIELD_MANAGER = 'unknown'
 
 /** Whether a Secret's `managedFields` show that the release created it. */

@@ -17,7 +17,10 @@ import type { SecretKey } from './settings.ts'
 /** Label on the Secrets that the controller creates; the same as in Consul's chart. */
 export const MANAGED_BY = { 'managed-by': 'consul-k8s' }
 
-/** Small, because a Secret can be up to 1 MiB and the controller only has memory for a few dozen. */
+/**
+ * Page size for listing Secrets. It is small, because a Secret can be up to 1 MiB and the controller only has memory
+ * for a few dozen Secrets of that size.
+ */
 const SECRETS_PAGE_SIZE = 20
 
 /** Reads and writes the namespace's Secrets, and notifies listeners of changes. */
@@ -71,7 +74,7 @@ export class Secrets {
     void aborted(this.#signal).then(() => this.#listeners.delete(listener))
   }
 
-  /** Returns a decoded value; undefined if the Secret or key is missing, or if the name is empty. */
+  /** Returns a decoded value; undefined if the Secret or key is missing, or if `secretName` is empty. */
   value({ secretName, secretKey }: SecretKey): string | undefined {
     return secretName === '' ? undefined : secretValue(this.#cache.get(secretName), secretKey)
   }
@@ -95,7 +98,7 @@ export class Secrets {
     return this.get(name) !== undefined
   }
 
-  /** Creates a Secret unless it exists. `values` is called only if it has to be created. */
+  /** Creates a Secret unless it exists. `values` is called only if the Secret has to be created. */
   async ensure(name: string, values: () => Readonly<Record<string, string>>, type = 'Opaque'): Promise<void> {
     if (this.has(name)) return
     await this.#api.create<Secret>(SECRETS, this.#manifest(name, values(), type), this.#writer)

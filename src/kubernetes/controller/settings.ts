@@ -20,8 +20,8 @@ const EdgeGateway = struct('EdgeGateway', {
   /** The service kind in the catalog: `ingress-gateway` or `terminating-gateway`. */
   kind: string,
   /**
-   * The gateway's service name in the catalog. The gateway's Kubernetes objects are named by adding the Helm release's
-   * name prefix to it.
+   * The gateway's service name in the catalog. The gateway's Kubernetes objects have the same name, preceded by the
+   * Helm release's name prefix.
    */
   name: string,
   /**
@@ -96,8 +96,8 @@ export const ControllerSettings = struct('ControllerSettings', {
 export type ControllerSettings = Infer<typeof ControllerSettings>
 
 /**
- * Settings added after the first Hanse version go in this separate file, because that version's controller rejects
- * unknown keys at startup.
+ * A second settings file, for the settings added after the first Hanse version. They cannot go in the main file,
+ * because the first version's controller rejects unknown keys at startup.
  */
 const EXTRA_SETTINGS_FILE = 'further.json'
 

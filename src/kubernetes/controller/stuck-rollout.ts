@@ -10,7 +10,10 @@ import { isReady, type Pod } from '../api/resources.ts'
 const REVISION = 'controller-revision-hash'
 /** Annotation with the desired server count at the time the pod was created. */
 const SERVER_COUNT_ANNOTATION = 'hanse/servers'
-/** How long all servers must have been unready. A shorter outage may just be a leader election. */
+/**
+ * How long all servers must have been unready before the rollout counts as stuck. A shorter outage may just be a leader
+ * election.
+ */
 const UNREADY_MS = 20_000
 /** A server that has been running this long has loaded its configuration. */
 const STARTED_MS = 5_000

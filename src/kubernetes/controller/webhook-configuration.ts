@@ -9,7 +9,7 @@ import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { Reconciler } from './reconciler.ts'
 
-/** Limits how long `caBundle` can stay wrong if the watch fails silently. */
+/** The resync interval, which limits how long `caBundle` can stay wrong if the watch fails silently. */
 const RESYNC_MS = 10_000
 
 interface Configuration extends KubeObject {
@@ -21,13 +21,13 @@ export interface WebhookConfigurationOptions {
   readonly name: string
   /** The CA of this replica's serving certificate; undefined until the webhook is serving. */
   readonly caPem: () => string | undefined
-  /** Annotations that the object must have. */
+  /** Returns the annotations to set on the webhook configuration. */
   readonly annotations?: () => Readonly<Record<string, string>>
-  /** Called after each successful run, with the annotations of the object. */
+  /** Called after each successful run, with the webhook configuration's annotations. */
   readonly onReconciled: (annotations: Readonly<Record<string, string>>) => void
 }
 
-/** Starts the reconciler of one configuration. */
+/** Starts the reconciler for one webhook configuration. */
 export function reconcileWebhookConfiguration(
   options: WebhookConfigurationOptions,
   dependencies: InformerDependencies,
@@ -45,8 +45,8 @@ export function reconcileWebhookConfiguration(
       Object.entries(annotations).every(([key, value]) => present[key] === value)
     if (found?.webhooks !== undefined && !isCurrent) {
       const webhooks = found.webhooks.map((each) => ({ ...each, clientConfig: { ...each.clientConfig, caBundle } }))
-      // A merge patch replaces the whole list, so without `resourceVersion` it could undo an upgrade that happened
-      // after the read.
+      // A merge patch replaces the whole `webhooks` list. Without `resourceVersion`, the patch could undo a Helm
+      // upgrade that happened after the configuration was read.
       const metadata = { name, resourceVersion: found.metadata.resourceVersion, annotations }
       await api.merge(resource, { name }, { metadata, webhooks })
     }

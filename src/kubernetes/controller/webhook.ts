@@ -35,7 +35,7 @@ interface Review {
     readonly kind: { readonly kind: string }
     readonly operation: string
     readonly object: CustomObject | null
-    /** The previous version, for updates. */
+    /** The previous version of the object, if the request is an update. */
     readonly oldObject?: CustomObject | null
   }
 }
@@ -119,7 +119,7 @@ export class Webhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
   readonly #reviews = new InFlightReviews()
-  /** Rate-limited, because any pod can send requests. */
+  /** A rate-limited logger, because any pod can send requests to the webhook. */
   readonly #log: LimitedLog
 
   constructor(options: WebhookOptions) {

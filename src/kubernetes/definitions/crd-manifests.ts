@@ -116,7 +116,8 @@ export function crdManifest(kind: CustomResourceKind): object {
     metadata: {
       name: `${plural}.${GROUP}`,
       labels: { component: 'crd' },
-      // Deleting a CRD deletes all its objects, so this preserves the users' resources when the release is uninstalled.
+      // Make Helm retain the CRD when the release is uninstalled, because deleting a CRD deletes all the users' custom
+      // resources of that kind.
       annotations: { 'helm.sh/resource-policy': 'keep' },
     },
     spec: {

@@ -1,8 +1,8 @@
 /**
- * Resolves route backendRefs to mesh services, and checks that the route is permitted to use them. No I/O.
+ * Resolves route backendRefs to mesh services, and checks that the route is permitted to use those services. No I/O.
  *
  * Mesh service names have no namespace, so checking the backendRef's namespace is not enough: the name may resolve to
- * pods in another namespace. A name that nothing in the cluster uses refers to a service on VMs or in another
+ * pods in another namespace. If nothing in the cluster uses the name, the name refers to a service on VMs or in another
  * datacenter. Access to such a service is restricted only by intentions.
  */
 import { foldCase } from '#base'
@@ -33,8 +33,8 @@ export interface BackendObjects {
 export interface ResolvedBackend {
   readonly name: string
   /**
-   * A condition that reports a backendRef port that the Kubernetes Service does not have. The route is still served,
-   * because requests always go to the port that the pod registered.
+   * A status condition, set if the backendRef names a port that the Kubernetes Service does not have. The route is
+   * still served, because requests always go to the port that the pod registered.
    */
   readonly warning?: Condition
 }

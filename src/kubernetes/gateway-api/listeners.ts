@@ -73,8 +73,8 @@ const isSupported = ({ protocol, tls }: GatewayListener): boolean =>
   PROTOCOLS.has(protocol) && (PROTOCOLS.get(protocol)?.tls === false || (tls?.mode ?? 'Terminate') === 'Terminate')
 
 /**
- * Finds conflicts with other listeners on the same port, which all share one Envoy listener. The Gateway API requires
- * rejecting all conflicting listeners instead of picking a winner.
+ * Finds conflicts between a listener and the other listeners on its port. All listeners on a port share one Envoy
+ * listener. The Gateway API requires rejecting all conflicting listeners instead of picking a winner.
  */
 function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[]): readonly Condition[] {
   if (!isSupported(listener)) return []
@@ -150,8 +150,8 @@ const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
 /**
  * For a listener that cannot be served, returns the other listener on the same port that would receive the requests for
- * its hostname. If there is one, the unserved listener stays in the config entry without routes, so that those requests
- * get a 404 instead of matching another namespace's routes.
+ * the unserved listener's hostname. If such a fallback exists, the unserved listener stays in the config entry without
+ * routes, so that those requests get a 404 instead of matching another namespace's routes.
  */
 export function fallbackListenerOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
   const { port, hostname } = plan.listener

@@ -1,8 +1,9 @@
 /**
  * Translates Gateway API Gateways and routes to config entries and status conditions. No I/O.
  *
- * A gateway is named after its Gateway object, and intentions refer to it by that name; if several Gateways share a
- * name, the oldest wins. Route entries are named `namespace.name`, because route names repeat across namespaces.
+ * A mesh API gateway is named after its Gateway object, and intentions refer to the gateway by that name. If several
+ * Gateways share a name, the oldest wins. Route entries are named `namespace.name`, because route names repeat across
+ * namespaces.
  */
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
@@ -71,9 +72,9 @@ export interface GatewayPlan {
   readonly problem: string | undefined
   /** The `reason` of the `Accepted` condition if the Gateway is rejected. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
-  /** The fields that have no effect. */
+  /** The Gateway's fields that are set but have no effect. */
   readonly ignored: readonly string[]
-  /** Undefined if the Gateway is rejected. */
+  /** The `api-gateway` config entry; undefined if the Gateway is rejected. */
   readonly entry: ConfigEntry | undefined
   readonly listeners: readonly ListenerPlan[]
   /** Names of the certificate Secrets to mount, including those that do not exist yet. */
@@ -231,7 +232,7 @@ const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEnt
 
 interface PlannedRoute {
   readonly plan: RoutePlan
-  /** Undefined if the route is not attached to any listener. */
+  /** The route's config entry; undefined if the route is not attached to any listener. */
   readonly entry: ConfigEntry | undefined
 }
 

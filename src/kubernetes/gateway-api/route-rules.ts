@@ -6,7 +6,7 @@
  */
 import type { Backend, RequestMatch, RouteFilter, RouteRule } from './objects.ts'
 
-/** A route uses an unsupported feature or a reference that is not permitted. */
+/** The error thrown when a route uses an unsupported feature or a reference that is not permitted. */
 export class RouteProblem extends Error {
   /** The type and reason of the condition that reports the problem. */
   readonly type: 'Accepted' | 'ResolvedRefs'
@@ -47,7 +47,9 @@ export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Bac
   })
 }
 
-/** A request match and the replacement for its matched path; undefined means no rewrite. */
+/**
+ * A request match, and the `path` that replaces the matched path. If `path` is undefined, the path is not rewritten.
+ */
 interface Conditions {
   readonly match: object
   readonly path: string | undefined

@@ -9,8 +9,8 @@ import { createCidrMatcher } from '#base'
 import type { Gateway, GatewayListener, Route } from './objects.ts'
 
 /**
- * A tree of field names. `true` allows a field with all its nested fields, because they are implemented or are
- * validated by the code that reads them.
+ * A tree of allowed field names. `true` allows a field with all its nested fields; it is used where the nested fields
+ * are all implemented, or are validated by the code that reads them.
  */
 interface Fields {
   readonly [name: string]: Fields | true | 'ignored'
@@ -31,7 +31,7 @@ const GATEWAY: Fields = {
   // listeners and routes, never more.
   ...fields('gatewayClassName', 'listeners', 'addresses', 'allowedListeners', 'defaultScope'),
   infrastructure: { labels: 'ignored', annotations: true },
-  // Connections to backends use the gateway's mesh certificate.
+  // Ignored, because connections to backends always use the gateway's mesh certificate.
   backendTLS: 'ignored',
   tls: { backend: 'ignored' },
 }
@@ -146,8 +146,8 @@ const isPrivate = createCidrMatcher([
 ])
 
 /**
- * Whether a Gateway requests a possibly private address that has not been assigned to the gateway's Service. Such a
- * Gateway must be rejected, because the Service would get a public address by default.
+ * Whether a Gateway's `spec.addresses` requests an address that may be private and that has not been assigned to the
+ * gateway's Service. Such a Gateway must be rejected, because the Service would get a public address by default.
  */
 export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
   (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {

@@ -26,7 +26,7 @@ export interface AdmissionResponse {
   readonly allowed: boolean
   readonly status?: { readonly code: number; readonly message: string }
   readonly patchType?: 'JSONPatch'
-  /** JSON in base64. */
+  /** A JSON Patch, base64-encoded. */
   readonly patch?: string
   /** Shown to the user who submitted the object. */
   readonly warnings?: readonly string[]
@@ -51,7 +51,10 @@ export function admitPod(pod: InjectablePod, namespace: string, context: Injecti
   }
 }
 
-/** Validates ephemeral containers being added to a pod. Existing ones cannot be removed, so they are not checked. */
+/**
+ * Validates the ephemeral containers being added to a pod. The pod's existing ephemeral containers cannot be removed,
+ * so they are not checked.
+ */
 export function admitEphemeralContainers(
   pod: InjectablePod,
   before: InjectablePod | null | undefined,

@@ -25,7 +25,7 @@ const LOGIN_VOLUME_MOUNT = { name: 'consul-connect-inject-login', mountPath: '/c
 const LOGIN_TOKEN_TTL_SECONDS = 3_600
 /**
  * File name of the ServiceAccount token for an additional service of a multi-service pod. The file is in the same
- * directory as the pod's main token.
+ * directory as the pod's main ServiceAccount token.
  */
 const tokenFile = (index: number): string => `service-${index}`
 /** Required in namespaces that enforce the restricted Pod Security Standard. */
@@ -35,7 +35,7 @@ const SECCOMP = { seccompProfile: { type: 'RuntimeDefault' } } as const
 export interface ServersForPods {
   readonly httpAddress: string
   readonly grpcAddress: string
-  /** Empty without TLS. */
+  /** The CA certificate that verifies the servers; empty without TLS. */
   readonly caPem: string
   /** The auth method that pods log in with; empty without ACLs. */
   readonly authMethod: string
@@ -75,8 +75,8 @@ export function injectedPod(
         // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
-      // The pod's own native sidecars are in the mesh too, and their probes go through Envoy, so they must start after
-      // Envoy.
+      // Native sidecars that the pod itself defines are in the mesh too, and their probes go through Envoy, so those
+      // sidecars must start after Envoy.
       initContainers: [...before, ...own, ...behind],
       volumes: [...(spec.volumes ?? []), ...volumesFor(pod, options, servers)] as typeof spec.volumes,
     },
@@ -98,7 +98,7 @@ const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =
 function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: ServersForPods): readonly object[] {
   const { metadata } = pod
   const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_TOKEN_TTL_SECONDS } }
-  // The Secret is optional, so that the pod can start without it and log which token it is waiting for.
+  // Mark each token's Secret as optional, so that the pod can start without the Secret and log which token is missing.
   const further = additionalServices(pod, options).map(({ name, file }) => ({
     secret: { name, optional: true, items: [{ key: 'token', path: file }] },
   }))
@@ -157,7 +157,7 @@ function withProbes(container: Container, { rewrittenProbes: movedProbes }: PodO
   return changed.length === 0 ? container : { ...container, ...(Object.fromEntries(changed) as Record<string, Probe>) }
 }
 
-/** Appends the service name if the pod has several services. */
+/** Returns `base`, with the service name appended if the pod has several services. */
 const named = (base: string, { name }: PodService, options: PodOptions): string =>
   options.services.length > 1 ? `${base}-${name}` : base
 
@@ -174,8 +174,8 @@ function initContainer(
   const { program } = metrics
   const fieldOf = (name: string, fieldPath: string) => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   const isRedirected = transparentProxy && redirectorPort > 0
-  // The init container runs with Envoy's group, so the files that it writes belong to that group, and no other group
-  // can read them.
+  // The init container runs with Envoy's GID. The files that the init container writes therefore belong to Envoy's
+  // group, and no other group can read them.
   const user =
     transparentProxy && !isRedirected
       ? { runAsUser: 0, runAsNonRoot: false, capabilities: { drop: ['ALL'], add: ['NET_ADMIN'] } }

@@ -85,7 +85,8 @@ interface PodOutcome {
 }
 
 /**
- * Registers a Helm release's injected pods in the catalog, each only under service names that it is authorized to use.
+ * Registers a Helm release's injected pods in the catalog. Each pod is registered only under the service names that the
+ * pod is authorized to use.
  */
 export class PodRegistrations {
   readonly #settings: InjectionSettings
@@ -180,8 +181,8 @@ export class PodRegistrations {
   }
 
   /**
-   * Includes deleted ServiceAccounts that pods still run as. Such a pod still has its ACL token, so it may still
-   * register as the service that the account's `service-name` annotation named.
+   * Returns the ServiceAccounts, including deleted ones that pods still run as. Such a pod still has its ACL token, so
+   * the pod may still register as the service named in the deleted account's `service-name` annotation.
    */
   #accountsInUse(): Iterable<KubeObject> {
     if (this.#accounts === undefined) return []

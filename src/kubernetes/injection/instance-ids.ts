@@ -35,9 +35,9 @@ const nodeKeys = (node: string, id: string): readonly string[] => [
   nodeKey(node, id + SIDECAR_SUFFIX),
 ]
 
-/** Assigns each instance its previous ID, or else a free one. */
+/** Assigns each service instance its previous ID or, if it had none, an unused ID. */
 export class InstanceIds {
-  /** IDs by owner, and owners by node and ID. */
+  /** `#ids` maps each owner to its ID. `#owners` maps each pair of node and ID to its owner. */
   readonly #ids = new Map<string, string>()
   readonly #owners = new Map<string, { readonly uid: string; readonly key: string }>()
   readonly #foreign = new Set<string>()

@@ -61,8 +61,8 @@ export class LoginPermissions {
   ): Promise<LoginPermissions> {
     const client = clientOf()
     const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
-    // Apply the chart's rule even while it is missing: the controller restores it, and running pods must not be
-    // deregistered meanwhile.
+    // Apply the chart's binding rule even while the servers do not have it: the controller will restore the rule, and
+    // running pods must not be deregistered meanwhile.
     const rules = [rule, ...stored.filter(({ Description }) => Description !== rule.Description)]
     const policies = new Map<string, ACLPolicy>()
     if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {

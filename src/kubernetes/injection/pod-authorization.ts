@@ -27,11 +27,11 @@ export interface PodRegistrationSettings {
    * Service names that pods may not register: those of the Hanse servers and of the gateways listed in the Helm values.
    */
   readonly reservedNames: readonly string[]
-  /** Undefined without ACLs. */
+  /** The pods' ACL login settings; undefined without ACLs. */
   readonly login: PodLogin | undefined
 }
 
-/** The ServiceAccounts of a pod's namespace, and the permissions that they get at login. */
+/** The ServiceAccounts of a pod's namespace, and the ACL permissions that each account gets at login. */
 export interface NamespaceLogins {
   readonly rights: LoginPermissions
   readonly accounts: readonly KubeObject[]

@@ -25,7 +25,7 @@ const MAX_CONCURRENCY = 16
  */
 const MAX_REJECTIONS = 64
 
-/** Lists nodes, to find the synthetic ones on which pods are registered. */
+/** The query that lists catalog nodes. Used to find the synthetic nodes on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
 const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string })
 const servicesOf = (node: string) => ({
@@ -41,7 +41,7 @@ const servicesOf = (node: string) => ({
 interface RegisteredInstance {
   readonly Node: string
   readonly ServiceID: string
-  /** Empty if unknown. */
+  /** The hash of the registration; empty if unknown. */
   readonly content: string
 }
 
@@ -95,7 +95,8 @@ export class PodCatalog {
         ids.learn(proxy.DestinationServiceID, { node: Node, uid: Meta['pod-uid'] ?? '', index })
       }
     })
-    // Fail on a partial read, or unread instances would be mistaken for deleted ones.
+    // Fail if only part of the catalog could be read. Otherwise, the unread instances would be mistaken for deleted
+    // instances.
     for (const { error } of rejections) throw error
     return new PodCatalog(held, ids, empty)
   }
@@ -119,7 +120,7 @@ export class PodCatalog {
     })
     const refused = await forEachConcurrently(changed, async ([key, body]) => {
       const { Node, Service } = body
-      // The stored state is unknown until the response arrives.
+      // Clear the cached hash: until the response arrives, it is unknown which registration the catalog holds.
       held.set(key, { Node, ServiceID: Service.ID, content: '' })
       await client.expect('PUT', '/v1/catalog/register', { body })
       held.set(key, { Node, ServiceID: Service.ID, content: Service.Meta[CONTENT_HASH_META] ?? '' })

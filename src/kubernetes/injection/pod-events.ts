@@ -7,14 +7,17 @@ import { PODS, type Pod } from '../api/resources.ts'
 import { type EventsDependencies, reportTaskEvent } from '../controller/events.ts'
 
 const SUBJECT = 'service registration'
-/** Kubernetes deletes Events after an hour. */
+/** How often the Event for a persistent problem is written again. Kubernetes deletes Events after an hour. */
 const REPEAT_MS = 30 * 60_000
-/** Many rejected pods must not delay the registration of others; their Events follow in later runs. */
+/**
+ * Maximum number of Events written per run, so that many rejected pods do not delay the registration of other pods. The
+ * remaining Events are written in later runs.
+ */
 const MAX_EVENTS_PER_RUN = 16
 
 export class PodEvents {
   readonly #dependencies: EventsDependencies
-  /** By the UID of the pod. */
+  /** The last message reported for each pod, by pod UID. */
   readonly #reported = new Map<string, { readonly message: string; readonly atMs: number }>()
 
   constructor(dependencies: EventsDependencies) {

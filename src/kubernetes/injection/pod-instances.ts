@@ -82,7 +82,7 @@ export function registrarOf(
         ...{ pod, options, name, port, index, id: idOf(owner, name) },
         found: selecting.find((service) => service.metadata.name === name) ?? selecting[0],
         // A pod that no Kubernetes Service selects, such as a Job's pod, may share a service's ServiceAccount and name.
-        // It must not receive that service's traffic.
+        // Such a pod must not receive that service's traffic.
         isCalled: selecting.length > 0 || !names.has(name),
       })
     })
@@ -101,11 +101,11 @@ function selects({ metadata, spec }: SelectingService, pod: InjectablePod): bool
 const nodeOf = ({ spec }: InjectablePod): string => `${spec.nodeName}${NODE_SUFFIX}`
 
 /**
- * The default mesh service name of a pod. Several Kubernetes Services may select the pod, such as a headless and a
- * regular one. The Service named like the pod's ServiceAccount then wins. Otherwise the oldest Service wins, so that a
- * new Service does not affect running pods.
+ * The default mesh service name of a pod. If several Kubernetes Services select the pod, such as a headless and a
+ * regular Service, the Service named like the pod's ServiceAccount wins. If none has that name, the oldest Service
+ * wins, so that a new Service does not affect running pods.
  *
- * @param selecting - oldest first
+ * @param selecting - the Services that select the pod, oldest first
  */
 function nameOf({ spec }: InjectablePod, selecting: readonly SelectingService[]): string {
   const own = selecting.find(({ metadata }) => metadata.name === spec.serviceAccountName)

@@ -9,12 +9,15 @@ import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
 
 /** Kubernetes system namespaces. Sidecar injection must never prevent their pods from starting. */
 const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
-/** Base port for each kind of rewritten probe. The container's index is added to it. */
+/**
+ * Base port for each kind of rewritten probe. A container's probe is exposed on the base port plus the container's
+ * index.
+ */
 const FIRST_PROBE_PORT = { livenessProbe: 20_300, readinessProbe: 20_400, startupProbe: 20_500 } as const
 
 /** A service that a pod offers. */
 export interface PodService {
-  /** Empty means the name of the Kubernetes Service that selects the pod. */
+  /** The service name. If empty, the name of the Kubernetes Service that selects the pod is used. */
   readonly name: string
   /** The application's port; 0 if it has none. */
   readonly port: number
@@ -39,7 +42,7 @@ export interface RewrittenProbe extends ExposedPath {
 /** A pod's Prometheus metrics settings. */
 export interface PodMetrics {
   readonly enabled: boolean
-  /** The first sidecar's port; additional sidecars use the following ports. */
+  /** The metrics port of the pod's first sidecar. Additional sidecars use the next consecutive ports. */
   readonly port: number
   readonly path: string
   /** The application's metrics endpoint, to merge with the sidecar's metrics; undefined if merging is off. */
@@ -53,7 +56,7 @@ export interface PodOptions {
   readonly transparentProxy: boolean
   readonly redirectsIPv6: boolean
   readonly exposedPaths: readonly ExposedPath[]
-  /** Empty for a pod that is already injected. */
+  /** The kubelet probes to rewrite; empty for a pod that is already injected. */
   readonly rewrittenProbes: readonly RewrittenProbe[]
   readonly excluded: {
     readonly inboundPorts: readonly number[]

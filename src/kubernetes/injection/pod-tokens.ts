@@ -18,7 +18,7 @@ const tokensOf = (method: string) => ({
 
 /** The metadata that a pod sends at login. */
 interface PodLogin {
-  /** namespace/name */
+  /** The pod, as `namespace/name`. */
   readonly pod: string
   readonly uid?: string
 }

@@ -10,7 +10,7 @@ import { type Annotations, invalidAnnotation } from './annotations.ts'
 export interface PodUpstream {
   readonly kind: 'service' | 'prepared_query'
   readonly name: string
-  /** Empty for the pod's own datacenter. */
+  /** The upstream's datacenter; empty for the pod's own datacenter. */
   readonly datacenter: string
   readonly port: number
 }

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 
 /** A network namespace, pinned by an open file descriptor. */
 export interface PodNetwork {
-  /** A path to the namespace that other processes can open too. */
+  /** A file system path to the network namespace. Other processes can open this path too. */
   readonly path: string
   close(): void
 }
@@ -29,7 +29,8 @@ export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undef
     if (!/^\d+$/.test(pid) || !isOfPod(pid)) continue
     const found = opened(join(processes, pid, 'ns/net'))
     if (found === undefined) continue
-    // Check again, because the PID may have been reused. Never return the host's network namespace.
+    // Check again that the process belongs to the pod, because the PID may have been reused. Never return the host's
+    // network namespace.
     if (isOfPod(pid) && fstatSync(found).ino !== own) {
       return { path: join(processes, String(process.pid), 'fd', String(found)), close: () => closeSync(found) }
     }
@@ -38,7 +39,7 @@ export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undef
   return undefined
 }
 
-/** Returns an empty string if the process has exited. */
+/** Reads a process's file under /proc. Returns an empty string if the process has exited. */
 function textOf(file: string): string {
   try {
     return readFileSync(file, 'latin1')

@@ -84,7 +84,7 @@ export async function runRedirector(
     if (target?.pathname === '/healthz') return { status: 200, text: 'ok' }
     if (target?.pathname !== '/redirect' || method !== 'POST') return { status: 404, text: 'not found' }
     const pod = target.searchParams.get('pod') ?? ''
-    // One request per pod, so that a single pod cannot occupy all slots.
+    // Allow one request at a time per pod, so that a single pod cannot occupy all MAX_PODS slots.
     if (inProgress.has(pod)) return { status: 503, text: 'redirection for this pod is already in progress' }
     if (inProgress.size >= MAX_PODS) return { status: 503, text: 'too many pods are starting at once' }
     inProgress.add(pod)
