@@ -8,7 +8,7 @@ import { blake2b256 } from './blake2b.ts'
 import { anonymousToken, builtinPolicies, managementToken } from './builtin.ts'
 import { policyHash, roleHash, tokenHash } from './hashes.ts'
 import { syntheticPolicy } from './identities.ts'
-import { currentLinks, expandToken, isExpired, policiesForDatacenter } from './resolve.ts'
+import { expandToken, isExpired, linksWithCurrentNames, policiesForDatacenter } from './resolve.ts'
 import { parseRules } from './rules.ts'
 import { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
 import { MemoryObjects, recordedExchanges, vector } from './testing/fixture.ts'
@@ -153,11 +153,11 @@ test('blake2b256() is correct for inputs around the block size', () => {
   assert.equal(hex('a'.repeat(129)), '2f64744a6de0d2c0b56e64cf6e29a5aaa255010d415d51c75ccc82f73dccd865')
 })
 
-test('currentLinks() returns current names and drops links to deleted objects', () => {
+test('linksWithCurrentNames() returns current names and drops links to deleted objects', () => {
   const names = new Map([['a', { Name: 'new name' }]])
   const find = (id: string) => names.get(id)
   assert.deepEqual(
-    currentLinks(
+    linksWithCurrentNames(
       [
         { ID: 'a', Name: 'old' },
         { ID: 'b', Name: 'gone' },
@@ -166,8 +166,8 @@ test('currentLinks() returns current names and drops links to deleted objects', 
     ),
     [{ ID: 'a', Name: 'new name' }],
   )
-  assert.equal(currentLinks([{ ID: 'b', Name: 'gone' }], find), null)
-  assert.equal(currentLinks(null, find), null)
+  assert.equal(linksWithCurrentNames([{ ID: 'b', Name: 'gone' }], find), null)
+  assert.equal(linksWithCurrentNames(null, find), null)
 })
 
 test('isExpired() becomes true exactly at the expiration time', () => {

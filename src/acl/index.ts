@@ -41,11 +41,11 @@ export {
 } from './prepare-token.ts'
 export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
 export {
-  currentLinks,
   expandToken,
   HIDDEN_SECRET,
   isExpired,
   type LinkedObjects,
+  linksWithCurrentNames,
   policiesForDatacenter,
 } from './resolve.ts'
 export { type PolicyRules, parseRules } from './rules.ts'

@@ -38,7 +38,7 @@ export const KEYS_RETRY: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
 /** Minimum time between a successful fetch and the next one. */
 export const KEYS_REFETCH_MS = 10_000
 /** Maximum number of keys read from a JWK set. */
-export const MAX_SET_KEYS = 128
+export const MAX_JWKS_KEYS = 128
 
 const KEY_TYPES: readonly (string | undefined)[] = ['rsa', 'rsa-pss', 'ec', 'ed25519']
 
@@ -57,11 +57,11 @@ export function publicKeyOf(pem: string): KeyObject | undefined {
 }
 
 /** Returns the verification keys of a JWK set. Encryption keys, shared secrets and unknown types are skipped. */
-export function keysOfSet(text: string): VerificationKey[] | undefined {
+export function parseJwksKeys(text: string): VerificationKey[] | undefined {
   const set = jsonObject(text)
   const list = set === undefined ? undefined : valueAt(set, ['keys'])
   if (!Array.isArray(list)) return undefined
-  return list.slice(0, MAX_SET_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
+  return list.slice(0, MAX_JWKS_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
 }
 
 /** The public JWK fields. Only these fields are read, so any private key material in a JWK set is ignored. */
@@ -152,7 +152,7 @@ export class KeySource {
     try {
       const { jwksUrl, issuer } =
         type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)
-      const keys = keysOfSet(await this.#get(jwksUrl, caPem))
+      const keys = parseJwksKeys(await this.#get(jwksUrl, caPem))
       if (keys === undefined) throw new Error(`"${jwksUrl}" did not return a JWK set`)
       this.#cached = { atMs: this.#clock.nowMs(), set: { keys, issuer } }
       this.#failure = undefined

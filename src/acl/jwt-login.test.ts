@@ -10,7 +10,14 @@ import { HanseError, ManualClock, seededRandom } from '#base'
 import { ACLAuthMethod, ACLLoginRequest, decode } from '#codec'
 import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
-import { KEYS_CACHE_TTL_MS, KEYS_REFETCH_MS, KEYS_RETRY, KEYS_STALE_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
+import {
+  KEYS_CACHE_TTL_MS,
+  KEYS_REFETCH_MS,
+  KEYS_RETRY,
+  KEYS_STALE_MS,
+  parseJwksKeys,
+  publicKeyOf,
+} from './jwt-keys.ts'
 import { identityOf } from './jwt-login.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 import { vector } from './testing/fixture.ts'
@@ -312,14 +319,17 @@ test('OIDC discovery fetches the keys, and rejects a document with a different i
   await server.close()
 })
 
-test('keysOfSet() returns only verification keys, and publicKeyOf() rejects private keys', () => {
-  const set = (...keys: unknown[]) => keysOfSet(JSON.stringify({ keys }))?.length
+test('parseJwksKeys() returns only verification keys, and publicKeyOf() rejects private keys', () => {
+  const set = (...keys: unknown[]) => parseJwksKeys(JSON.stringify({ keys }))?.length
   const jwk = ec.publicKey.export({ format: 'jwk' })
   assert.equal(set(jwk, { ...jwk, use: 'enc' }, { kty: 'oct', k: 'AAAA' }, { kty: 'zzz' }, null, 5, [], {}), 1)
   assert.equal(set(ec.privateKey.export({ format: 'jwk' })), 1)
-  assert.equal(keysOfSet(JSON.stringify({ keys: [ec.privateKey.export({ format: 'jwk' })] }))?.[0]?.key.type, 'public')
-  assert.equal(keysOfSet('{}'), undefined)
-  assert.equal(keysOfSet('['), undefined)
+  assert.equal(
+    parseJwksKeys(JSON.stringify({ keys: [ec.privateKey.export({ format: 'jwk' })] }))?.[0]?.key.type,
+    'public',
+  )
+  assert.equal(parseJwksKeys('{}'), undefined)
+  assert.equal(parseJwksKeys('['), undefined)
   assert.equal(publicKeyOf(ec.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()), undefined)
   assert.equal(publicKeyOf(pem(generateKeyPairSync('x25519').publicKey)), undefined)
   assert.equal(publicKeyOf(pem(ec.publicKey))?.type, 'public')

@@ -41,7 +41,7 @@ export function policiesForDatacenter(policies: readonly ACLPolicy[], datacenter
  * Returns a token's or role's links for an API response. Names are updated to the linked objects' current names, and
  * links to deleted objects are dropped.
  */
-export function currentLinks(
+export function linksWithCurrentNames(
   links: readonly ACLLink[] | null,
   find: (id: string) => { readonly Name: string } | undefined,
 ): readonly ACLLink[] | null {

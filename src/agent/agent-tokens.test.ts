@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { LogSink, silentLogger } from '#base'
-import { AgentTokens, takeBootstrapReset } from './agent-tokens.ts'
+import { AgentTokens, consumeAclBootstrapResetFile } from './agent-tokens.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-tokens-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -101,14 +101,14 @@ test('AgentTokens.set() rejects an invalid token, and reports a failed write wit
   )
 })
 
-test('takeBootstrapReset() returns the index from the reset file only once', async () => {
+test('consumeAclBootstrapResetFile() returns the index from the reset file only once', async () => {
   const dataDir = newDirectory()
   const path = join(dataDir, 'acl-bootstrap-reset')
-  assert.equal(await takeBootstrapReset(dataDir), undefined)
+  assert.equal(await consumeAclBootstrapResetFile(dataDir), undefined)
   writeFileSync(path, '21\n')
-  assert.equal(await takeBootstrapReset(dataDir), 21)
+  assert.equal(await consumeAclBootstrapResetFile(dataDir), 21)
   assert.equal(existsSync(path), false)
   writeFileSync(path, 'x')
-  assert.equal(await takeBootstrapReset(dataDir), undefined)
+  assert.equal(await consumeAclBootstrapResetFile(dataDir), undefined)
   assert.throws(() => readFileSync(path))
 })

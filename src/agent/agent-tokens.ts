@@ -153,7 +153,7 @@ export function isTokenKind(kind: string): kind is TokenKind {
 const RESET_FILE = 'acl-bootstrap-reset'
 
 /** Reads the ACL bootstrap reset index that an operator wrote to the data directory, and deletes the file. */
-export async function takeBootstrapReset(dataDir: string): Promise<number | undefined> {
+export async function consumeAclBootstrapResetFile(dataDir: string): Promise<number | undefined> {
   const path = join(dataDir, RESET_FILE)
   try {
     const text = readFileSync(path, 'utf8').trim()

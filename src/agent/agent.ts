@@ -15,13 +15,13 @@ import type { OpenPorts } from './listeners.ts'
 import { startLocalServices } from './local-services.ts'
 import { startCatalogReconcilers } from './members/catalog-reconcilers.ts'
 import { nodeIdOf } from './node-id.ts'
-import { makeReload, type ReadConfig } from './reloader.ts'
+import { type ConfigWithWarnings, makeReload } from './reloader.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import { Shutdown } from './shutdown.ts'
 import { statsdSenders } from './statsd.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
 import { checkNotConsulData, locateStore } from './store/location.ts'
-import { startUserServers } from './user-servers.ts'
+import { startHttpAndDnsServers } from './user-servers.ts'
 import { localApiAccess, Watches } from './watches.ts'
 
 /** Delay before `leave` begins, so that the HTTP response to the leave request is sent first. */
@@ -30,7 +30,7 @@ const LEAVE_DELAY_MS = 50
 export interface AgentOptions {
   readonly config: RuntimeConfig
   /** Re-reads the configuration for a reload. */
-  readonly reloadConfig: () => ReadConfig
+  readonly reloadConfig: () => ConfigWithWarnings
 }
 
 export interface AgentDependencies {
@@ -122,7 +122,7 @@ async function startComponents(
   await startCatalogReconcilers(options, dependencies, core, settings, started)
   const own = await startLocalServices(options, dependencies, core, settings, started)
   const agent = new AgentAdapter(options, { ...dependencies, ...own, core })
-  const servers = await startUserServers(options, dependencies, core, agent, started)
+  const servers = await startHttpAndDnsServers(options, dependencies, core, agent, started)
   const openGrpc = startGrpcServices(options, dependencies, core, own, servers, started)
   const { http, dns, ports } = servers
   const access = () => localApiAccess(ports, settings.https)

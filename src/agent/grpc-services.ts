@@ -8,7 +8,7 @@ import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import type { LocalServiceComponents } from './local-services.ts'
 import { ServerCertificate } from './server-certificate.ts'
-import type { UserServers } from './user-servers.ts'
+import type { HttpAndDnsServers } from './user-servers.ts'
 
 /**
  * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because such a fallback
@@ -21,7 +21,7 @@ export function startGrpcServices(
   { clock, logSink }: CoreDependencies,
   { grpc, endpoints, state }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
-  { dns }: Pick<UserServers, 'dns'>,
+  { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, GrpcHandler>> => {

@@ -15,13 +15,13 @@ import type { RegisteredServices } from './services/registered-services.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import type { Watches } from './watches.ts'
 
-export interface ReadConfig {
+export interface ConfigWithWarnings {
   readonly config: RuntimeConfig
   readonly warnings: readonly string[]
 }
 
 export interface ReloadDependencies {
-  readonly read: () => ReadConfig
+  readonly read: () => ConfigWithWarnings
   /** The settings in effect, which a reload updates in place. */
   readonly settings: Settings
   readonly core: ServerCore

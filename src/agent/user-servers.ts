@@ -11,7 +11,7 @@ import { usesFastPath } from './http-fast-path.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
 import { mayUseWorkers, startWorkerScaling } from './worker-scaling.ts'
 
-export interface UserServers {
+export interface HttpAndDnsServers {
   readonly http: HttpServer
   readonly dns: DnsServer
   readonly ports: OpenPorts
@@ -20,13 +20,13 @@ export interface UserServers {
 }
 
 /** Starts both servers and opens their ports. @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
-export async function startUserServers(
+export async function startHttpAndDnsServers(
   options: CoreOptions,
   dependencies: CoreDependencies,
   core: ServerCore,
   agent: AgentPort,
   started: ComponentStack,
-): Promise<UserServers> {
+): Promise<HttpAndDnsServers> {
   let isServing = false
   const wanted = options.config.performance.readerThreads
   const isShared = mayUseWorkers(wanted)

@@ -2,7 +2,15 @@
  * Runs the configured watches like `hanse watch`, through the agent's own HTTP API, so that ACLs apply to each watch's
  * token. A reload stops removed watches, starts added watches, and leaves unchanged watches running.
  */
-import { type Clock, environment, FirstBytes, formatHostPort, type Logger, parseHostPort, type Random } from '#base'
+import {
+  type Clock,
+  environment,
+  formatHostPort,
+  type Logger,
+  parseHostPort,
+  type Random,
+  TruncatingOutputBuffer,
+} from '#base'
 import { type ClientTls, HttpClient, type SendQuery } from '#client'
 import type { TlsIdentity } from '#net'
 import { callHandler, runHandler, runWatch, watchError, watchQueryOf } from '#watch'
@@ -140,7 +148,7 @@ export class Watches {
   ): Promise<string | undefined> {
     if (http !== undefined) return callHandler(http, answer, signal)
     if (script === undefined) return undefined
-    const output = new FirstBytes(MAX_OUTPUT_BYTES)
+    const output = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES)
     const reason = await runHandler(script, answer, { env: environment(), stdout: output, stderr: output, signal })
     if (output.text !== '') this.#dependencies.log.info('watch handler', { watch, output: output.text })
     return reason

@@ -8,10 +8,10 @@
  */
 
 /** The values that an error's message is built from. They are shown to clients, so they must not include secrets. */
-export type ErrorFacts = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
+export type ErrorMessageParams = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
 /** One row of an error table. */
-export interface ErrorRow<F extends ErrorFacts = ErrorFacts> {
+export interface ErrorDefinition<F extends ErrorMessageParams = ErrorMessageParams> {
   /** The HTTP status; 500 wherever Consul's clients expect it. */
   readonly status: number
   readonly message: (facts: F) => string
@@ -24,12 +24,12 @@ export interface ErrorRow<F extends ErrorFacts = ErrorFacts> {
 export class HanseError extends Error {
   readonly code: string
   readonly status: number
-  readonly facts: ErrorFacts
+  readonly facts: ErrorMessageParams
   readonly hint: string | undefined
   /** Whether the failed call is safe to retry. */
   readonly mayRepeat: boolean
 
-  constructor(code: string, row: ErrorRow, facts: ErrorFacts, cause?: unknown) {
+  constructor(code: string, row: ErrorDefinition, facts: ErrorMessageParams, cause?: unknown) {
     super(row.message(facts), cause === undefined ? undefined : { cause })
     this.name = 'HanseError'
     this.code = code
@@ -51,10 +51,10 @@ export class HanseError extends Error {
  * throw netError('NO_PATH_TO_DATACENTER', {})
  * if (netError.is(error, 'NO_PATH_TO_DATACENTER')) …
  */
-export function errorTable<T extends Record<string, ErrorRow<never>>>(table: T) {
-  type Facts<K extends keyof T> = T[K] extends ErrorRow<infer F> ? F : never
+export function errorTable<T extends Record<string, ErrorDefinition<never>>>(table: T) {
+  type Facts<K extends keyof T> = T[K] extends ErrorDefinition<infer F> ? F : never
   const make = <K extends keyof T & string>(code: K, facts: Facts<K>, cause?: unknown): HanseError =>
-    new HanseError(code, table[code] as unknown as ErrorRow, facts as ErrorFacts, cause)
+    new HanseError(code, table[code] as unknown as ErrorDefinition, facts as ErrorMessageParams, cause)
   const isCode = (code: string): code is keyof T & string => Object.hasOwn(table, code)
   return Object.assign(make, {
     codes: Object.keys(table).filter(isCode),

@@ -5,7 +5,7 @@
  * own levels. Log only the names of tokens and keys, never their values.
  */
 
-import { visibleText } from './visible-text.ts'
+import { escapeControlCharacters } from './visible-text.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error'] as const
 /** A log severity. A sink writes the lines at its own level and above. */
@@ -53,7 +53,7 @@ const TAGS: Record<LogLevel, string> = {
 function textValue(value: string | number | boolean | null): string {
   const text = String(value)
   const isPlain = typeof value !== 'string' || /^[^\s"=\p{Cc}]+$/u.test(text)
-  return isPlain ? text : visibleText(JSON.stringify(text))
+  return isPlain ? text : escapeControlCharacters(JSON.stringify(text))
 }
 
 /** Formats a record as a Consul log line: time, [LEVEL], component, message and the fields, quoted if needed. */

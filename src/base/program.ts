@@ -2,7 +2,7 @@
  * Runs a child process to completion, without a shell and in its own process group, so that killing it also kills its
  * descendants.
  *
- * Its output goes to streams; FirstBytes retains a bounded prefix. Descendants that outlive a normal exit are neither
+ * Its output goes to streams; TruncatingOutputBuffer retains a bounded prefix. Descendants that outlive a normal exit are neither
  * awaited nor killed, because they may be services that keep writing output.
  */
 import { spawn } from 'node:child_process'
@@ -129,7 +129,7 @@ function exitOf(code: number | null, killed: string | null): ProgramExit {
 }
 
 /** A stream that retains the first bytes written to it and counts the rest. */
-export class FirstBytes extends Writable {
+export class TruncatingOutputBuffer extends Writable {
   readonly #maxBytes: number
   readonly #chunks: Buffer[] = []
   #kept = 0

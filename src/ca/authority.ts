@@ -208,7 +208,9 @@ export function keyPem(key: KeyObject): string {
  * Allocates a serial number. If a new block of serial numbers had to be reserved, `stored` holds a `store` effect,
  * which must complete before the serial number is used.
  */
-export function takeSerial<S extends CACore>(state: S): { state: S; serial: number; stored: readonly CAEffect[] } {
+export function allocateSerialNumber<S extends CACore>(
+  state: S,
+): { state: S; serial: number; stored: readonly CAEffect[] } {
   const { nextSerial, reservedSerial, storedSerial } = state
   if (nextSerial < reservedSerial)
     return { state: { ...state, nextSerial: nextSerial + 1 }, serial: nextSerial, stored: [] }
@@ -308,7 +310,7 @@ export function signLeaf<S extends CACore>(state: S, requestId: number, csr: str
     checkScope(asked, trustDomain, datacenter, asked.request.uris[0] ?? '')
     if (asked.id.kind === 'server') checkServerNames(asked.request, state)
     else for (const name of asked.request.dnsNames) checkAgentName(name, state.domain)
-    const { state: next, serial, stored } = takeSerial(limited)
+    const { state: next, serial, stored } = allocateSerialNumber(limited)
     const ttlMs = state.configuration.settings.leafTtlMs
     const leaf = makeLeaf(asked.request, { ...asked.id, trustDomain }, authority, serial, nowMs, ttlMs)
     return { state: next, effects: [...stored, replyOk(requestId, leaf)] }
@@ -341,7 +343,7 @@ export function rootsResponse(
 }
 
 /** Marks a root as rotated out if it was active. */
-export function rotatedOut(row: CARoot, at: string): CARoot {
+export function markRotatedOut(row: CARoot, at: string): CARoot {
   return row.Active ? CARootSchema.of({ ...row, Active: false, RotatedOutAt: at }) : row
 }
 

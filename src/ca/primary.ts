@@ -22,23 +22,23 @@ import {
   summarizeCertificate,
 } from '#codec'
 import {
+  allocateSerialNumber,
   type CACore,
   type CADatacenter,
   type CAEffect,
   type CAStepContext,
   hasSameKeySpec,
   MAX_ROOTS,
+  markRotatedOut,
   newCACore,
   replyError,
   replyOk,
   restoreCACore,
-  rotatedOut,
   type SigningAuthority,
   type Step,
   type StoredCA,
   signLeaf,
   storeEffect,
-  takeSerial,
   withCAConfiguration,
 } from './authority.ts'
 import {
@@ -293,8 +293,8 @@ function rotate(
     return { state: { ...state, making: undefined }, effects: [] }
   const { nowMs, random } = context
   const { settings } = making.configuration
-  const own = takeSerial({ ...state, making: undefined })
-  const cross = takeSerial(own.state)
+  const own = allocateSerialNumber({ ...state, making: undefined })
+  const cross = allocateSerialNumber(own.state)
   const clusterId = state.clusterId
   const nameId = random
     .bytes(NAME_ID_BYTES)
@@ -317,7 +317,7 @@ function rotate(
   const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const { [row.ID]: _, ...others } = state.pruneAtMs
   const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
-  const roots = [...otherRoots(state.roots, row.ID).map((each) => rotatedOut(each, timeText(nowMs))), row]
+  const roots = [...otherRoots(state.roots, row.ID).map((each) => markRotatedOut(each, timeText(nowMs))), row]
   const next = { ...withCAConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
   const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
   const done: CAEffect[] = making.requestId === undefined ? [] : [replyOk(making.requestId, true)]
@@ -353,7 +353,7 @@ function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowM
   if (id.kind !== 'authority' || !request.authority || formatSpiffeId(id) !== uri) {
     throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a CA certificate for the trust domain' })
   }
-  const { state: next, serial, stored } = takeSerial(state)
+  const { state: next, serial, stored } = allocateSerialNumber(state)
   const ttlMs = state.configuration.settings.intermediateTtlMs
   const pem = makeIntermediate(request, authority.signer, serial, nowMs, ttlMs)
   return { state: next, effects: [...stored, replyOk(requestId, pem)] }

@@ -7,7 +7,7 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { CARoot, type IndexedCARoots, summarizeCertificate, ZERO_TIME } from '#codec'
-import { type CACore, MAX_ROOTS, rotatedOut } from './authority.ts'
+import { type CACore, MAX_ROOTS, markRotatedOut } from './authority.ts'
 import { certificateId, colonHex, isIssuedBy, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 
@@ -71,12 +71,12 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
     if (row.ID === authority.rootId) {
       return signingRow(row, authority.signer.keyId, crossSignedOf(row, nowMs), authority.signer.certPem)
     }
-    return rotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
+    return markRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
   const keep = roots
     .filter(({ ID }) => !primaryRoots.some((row) => row.ID === ID))
     .filter(({ ID }) => ID === authority?.rootId || (state.pruneAtMs[ID] ?? 0) > nowMs)
-    .map((row) => (row.ID === authority?.rootId ? row : rotatedOut(row, at)))
+    .map((row) => (row.ID === authority?.rootId ? row : markRotatedOut(row, at)))
   const rows = primaryRoots.length === 0 ? roots : [...keep, ...ours]
   const chain = authority && rows.find(({ ID }) => ID === authority.rootId)?.IntermediateCerts
   return { ...state, roots: rows, authority: authority && { ...authority, chain: chain ?? authority.chain } }

@@ -12,7 +12,7 @@ const NO_BODY = Buffer.alloc(0)
  */
 const EVICTION_BYTES = 64 * 1024
 
-export interface Publishable {
+export interface SharedCacheEntryInput {
   /** An object that identifies the response. Publishing the same object again reuses its cache slot. */
   readonly answer: object
   /** The response body, which is stored in shared memory for the lifetime of the entry. */
@@ -29,7 +29,7 @@ export interface StoredEntry {
   readonly offset: number
 }
 
-interface SharedEntry extends StoredEntry, Pick<Publishable, 'used'> {
+interface SharedEntry extends StoredEntry, Pick<SharedCacheEntryInput, 'used'> {
   readonly body: Buffer
   readonly unwatch: () => void
 }
@@ -71,7 +71,7 @@ export class SharedCache {
    * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
    * thread then serves it
    */
-  publish({ answer, body = NO_BODY, onInvalidated, used }: Publishable): StoredEntry | undefined {
+  publish({ answer, body = NO_BODY, onInvalidated, used }: SharedCacheEntryInput): StoredEntry | undefined {
     const known = this.#entries.get(answer)
     if (known !== undefined) return known
     if (this.#isFull) this.#evictOldest()

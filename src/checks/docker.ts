@@ -7,7 +7,7 @@
  * Source: the reference of the Docker Engine API, "Exec", and its format of streams.
  */
 import http from 'node:http'
-import { codeOf, FirstBytes, messageOf, parseHostPort } from '#base'
+import { codeOf, messageOf, parseHostPort, TruncatingOutputBuffer } from '#base'
 import { withBodyLength } from '#client'
 import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
 import { argsOf, statusOfExit } from './programs.ts'
@@ -55,13 +55,13 @@ class Docker {
   }
 
   /** Runs a command to completion. @throws DockerProblem */
-  async run(container: string, words: readonly string[]): Promise<{ code: number; printed: FirstBytes }> {
+  async run(container: string, words: readonly string[]): Promise<{ code: number; printed: TruncatingOutputBuffer }> {
     this.#path = `/v${await this.#version()}`
     const command = { AttachStdout: true, AttachStderr: true, Cmd: words }
     const { Id } = await this.#json('POST', `/containers/${encodeURIComponent(container)}/exec`, command)
     if (typeof Id !== 'string') throw new DockerProblem('the response has no Id')
     const path = `/exec/${encodeURIComponent(Id)}`
-    const printed = new FirstBytes(MAX_OUTPUT_BYTES + 1)
+    const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES + 1)
     const pieces = new DockerStreamDecoder((piece) => printed.write(piece))
     await this.#request('POST', `${path}/start`, { Detach: false, Tty: false }, (chunk) => pieces.take(chunk))
     const { ExitCode } = await this.#json('GET', `${path}/json`)
@@ -119,7 +119,7 @@ class Docker {
       request.on('error', fail)
       request.on('response', (response) => {
         const { statusCode = 0 } = response
-        const refusal = new FirstBytes(MAX_RESPONSE_BYTES)
+        const refusal = new TruncatingOutputBuffer(MAX_RESPONSE_BYTES)
         response.on('data', (chunk: Buffer) => {
           try {
             if (statusCode >= 300) refusal.write(chunk)

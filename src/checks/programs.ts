@@ -4,7 +4,7 @@
  * On timeout, the command and all its descendants are killed. A script check logs a warning if it times out or if
  * another process kills it.
  */
-import { FirstBytes, type ProgramExit, runProgram } from '#base'
+import { type ProgramExit, runProgram, TruncatingOutputBuffer } from '#base'
 import type { AgentCheckType } from '#codec'
 import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
 import { critical, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult, truncateOutput } from './results.ts'
@@ -65,7 +65,7 @@ interface CommandOutcome {
 
 function run(words: readonly string[], type: AgentCheckType, dependencies: ProbeDependencies): Promise<CommandOutcome> {
   const timeoutMs = probeTimeoutMs(type, SCRIPT_TIMEOUT_MS)
-  const printed = new FirstBytes(MAX_OUTPUT_BYTES + 1)
+  const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES + 1)
   const env = Object.fromEntries(Object.entries(dependencies.env).filter(([name]) => !SECRET_VARIABLE.test(name)))
   return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
     const end = await runProgram({ words, env, stdout: printed, stderr: printed, signal, graceMs: 0 })

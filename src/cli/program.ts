@@ -4,7 +4,7 @@
  * Commands are imported lazily, so that `hanse members` does not load the server code.
  */
 import type { Writable } from 'node:stream'
-import { codeOf, HanseError, messageOf, visibleText } from '#base'
+import { codeOf, escapeControlCharacters, HanseError, messageOf } from '#base'
 import { type Command, type CommandIo, checkArgs, closestMatch, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
@@ -31,7 +31,7 @@ const isService = (words: readonly string[]): boolean => COMMANDS[find(words)?.n
 /** Returns a line writer. Control characters are escaped if the stream is a terminal. */
 function linesTo(stream: Writable): (line: string) => void {
   const isTerminal = 'isTTY' in stream && stream.isTTY === true
-  return (line) => stream.write(`${isTerminal ? visibleText(line) : line}\n`)
+  return (line) => stream.write(`${isTerminal ? escapeControlCharacters(line) : line}\n`)
 }
 
 async function dispatch(words: readonly string[], io: CommandIo): Promise<number> {

@@ -3,7 +3,7 @@
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { QueryCacheLimits } from '#cache'
-import type { OnUnreadable } from '#codec'
+import type { OnUndecodableRecord } from '#codec'
 import type { State } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { AnyOperation } from './operation.ts'
@@ -48,7 +48,7 @@ export interface CallOptions {
    * Called for each undecodable record in another datacenter's response. If this callback is unset, an undecodable
    * record fails the call.
    */
-  readonly onUnreadable?: OnUnreadable
+  readonly onUnreadable?: OnUndecodableRecord
   /** The client's address, used to share blocking query slots fairly. Empty for the server's internal calls. */
   readonly remoteAddress?: string
 }

@@ -23,7 +23,7 @@ import { DEFAULT_STALENESS_MS } from './freshness.ts'
 import type { DatacenterField, WireCall } from './operation.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
-import { forwardedWait, type QueryTimeouts } from './timeouts.ts'
+import { forwardedArgsAndTimeout, type QueryTimeouts } from './timeouts.ts'
 
 /** Prefix added to a remote error, once per hop. */
 const HOP_PREFIX = 'rpc error making call: '
@@ -142,7 +142,7 @@ export class Forwarder {
     datacenter: string,
     from: ForwardingClient,
   ): Promise<Buffer> {
-    const { args: query, timeoutMs, blocks } = forwardedWait(this.#waits, args)
+    const { args: query, timeoutMs, blocks } = forwardedArgsAndTimeout(this.#waits, args)
     const there = operation.route?.with(query, datacenter) ?? { ...query, Datacenter: datacenter }
     const body = encode(operation.args, there)
     const { name: method, access } = operation

@@ -34,7 +34,7 @@ export function withJitterMs(waitMs: number, random: Random): number {
 }
 
 /** Returns the arguments and timeout for a forwarded call. A blocking query (`blocks`) gets a longer timeout. */
-export function forwardedWait<A extends object>(
+export function forwardedArgsAndTimeout<A extends object>(
   waits: QueryTimeouts,
   args: A,
 ): { readonly args: A; readonly timeoutMs: number; readonly blocks: boolean } {

@@ -17,9 +17,9 @@ export type { CertificateStatus, DatacenterStatus, FederationProblem, Federation
 export { LocalServers } from './wan/local-servers.ts'
 export {
   asServer,
-  concernsServers,
   datacentersWithoutServers,
   isServerCertificate,
+  isServerMemberEvent,
   serversWithoutScopedIntentions,
   serverTags,
 } from './wan/servers.ts'

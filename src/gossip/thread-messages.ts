@@ -1,7 +1,7 @@
 /**
  * The messages exchanged between the main thread and the gossip thread.
  */
-import { type ErrorFacts, HanseError, type LogFields, type LogLevel, messageOf } from '#base'
+import { type ErrorMessageParams, HanseError, type LogFields, type LogLevel, messageOf } from '#base'
 import type { JoinResult, KeyringResult, Member, PoolName, PoolOptions, QueryOptions, QueryResult } from './api.ts'
 import type { CoreEvent } from './pool/effects.ts'
 import type { Coordinate } from './serf/coordinates.ts'
@@ -115,7 +115,7 @@ export interface ErrorMessage {
   readonly status: number
   readonly message: string
   readonly hint?: string
-  readonly facts: ErrorFacts
+  readonly facts: ErrorMessageParams
 }
 
 /** Converts an error to plain data, because structured cloning loses its class. */

@@ -124,7 +124,7 @@ export async function setDnsToken(client: HttpClient, plan: DatacenterPlan): Pro
  * @param client - a client that uses the token
  * @throws if the server cannot resolve the token
  */
-export async function revocationOf(client: HttpClient): Promise<string | undefined> {
+export async function tokenRevocationReason(client: HttpClient): Promise<string | undefined> {
   const answer = await client.request('GET', '/v1/acl/token/self')
   const text = answer.body.toString('utf8')
   if (answer.status === 403 && NOT_FOUND.test(text)) return 'the token was deleted'

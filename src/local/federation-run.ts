@@ -12,10 +12,10 @@ import {
   describeTokenLoss,
   makeToken,
   readToken,
-  revocationOf,
   setDnsToken,
   type TokenOwner,
   tokenOwnersIn,
+  tokenRevocationReason,
 } from './access.ts'
 import {
   type DatacenterSetupData,
@@ -244,7 +244,7 @@ export class FederationRun {
       const token = readToken(plan, owner)
       if (!token) continue
       const how = await this.#withClient(primary, token, (client) =>
-        this.#until(`the ${owner} token of ${plan.name}`, () => revocationOf(client)),
+        this.#until(`the ${owner} token of ${plan.name}`, () => tokenRevocationReason(client)),
       )
       if (how === undefined) continue
       const { effect, remedy } = describeTokenLoss(owner)

@@ -3,7 +3,7 @@
  * checks from the federation guide, then a cross-datacenter service call with and without a deny intention.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { FirstBytes, messageOf, runProgram, sleep, systemClock } from '#base'
+import { messageOf, runProgram, sleep, systemClock, TruncatingOutputBuffer } from '#base'
 import { HttpClient } from '#client'
 import { filesOf } from './datacenter-files.ts'
 import { type DatacenterPlan, type LocalPlan, serversOf, upstreamDatacenterOf } from './plan.ts'
@@ -38,7 +38,7 @@ const wanNames = (plan: DatacenterPlan) => serversOf(plan).map(({ node }) => `${
 
 /** Runs a `hanse` command and returns its output. A command that times out is killed and counts as failed. */
 async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandResult> {
-  const printed = new FirstBytes(MAX_OUTPUT_BYTES)
+  const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
   const end = await runProgram({
     words: [HANSE, ...args],

@@ -42,8 +42,8 @@ export {
   upsertIntention,
 } from './intentions/edit.ts'
 export {
+  allowedDestinationPredicate,
   byPrecedence,
-  callableBy,
   checkIntention,
   evaluateIntentions,
   exactIntention,
@@ -93,8 +93,8 @@ export {
 } from './proxy-config/build-upstream.ts'
 export { collectorQuery, collectorSocket } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
-export { type EndpointSources, gatewayOf, wholeService } from './proxy-config/endpoints.ts'
-export { allExposed, applicationId, exposesChecks } from './proxy-config/exposed.ts'
+export { allInstancesTarget, type EndpointSources, gatewayOf } from './proxy-config/endpoints.ts'
+export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { intentionRules } from './proxy-config/intention-rules.ts'

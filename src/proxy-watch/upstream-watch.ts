@@ -18,6 +18,7 @@ import {
 } from '#codec'
 import { entrySource, health } from '#endpoints'
 import {
+  allInstancesTarget,
   type BuiltUpstream,
   buildChainClusters,
   type ChainClusters,
@@ -31,7 +32,6 @@ import {
   type UpstreamQuery,
   upstreamChain,
   upstreamOf,
-  wholeService,
 } from '#mesh'
 import type { ChainRef, WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, REMOTE_INITIAL_WAIT_MS, type StateWatch, WatchMap } from './watches.ts'
@@ -68,7 +68,7 @@ const watchedTargets = (
 ): readonly DiscoveryTarget[] =>
   watched.get([chain], () => [
     ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
-    ...(isOptional && port === '' && datacenter === here ? [wholeService(name, datacenter)] : []),
+    ...(isOptional && port === '' && datacenter === here ? [allInstancesTarget(name, datacenter)] : []),
   ])
 
 /** The watches for all upstreams of one proxy. */

@@ -23,7 +23,7 @@ export interface Drainable {
 }
 
 /** Awaits a connection setup step. For draining, the step counts as a request in progress until it settles. */
-export async function whileConnecting<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
+export async function trackConnectForDrain<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
   const call: Drainable = { quiet: false, end: () => {} }
   drainables.add(call)
   try {

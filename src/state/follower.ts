@@ -10,7 +10,7 @@ import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult
 import { stateError } from './errors.ts'
 import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
 import type { MigrationPlan } from './migration.ts'
-import { isOld, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
+import { hasOldSchema, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
 import { Tables } from './tables.ts'
 import { type StateWatch, Watches } from './watches.ts'
 
@@ -257,7 +257,7 @@ export class StoreFollower {
     // All changes are decoded before any is applied.
     const prepared = batch.changes.map((change) => {
       if (change.key === HEADER_KEY) this.#applyHeader(change)
-      if (change.value !== null && isOld(change.key)) {
+      if (change.value !== null && hasOldSchema(change.key)) {
         throw stateError('STATE_STREAM_LOST', {
           reason: 'a server of an earlier release wrote a record in the old format',
         })

@@ -58,7 +58,7 @@ interface ParsedRecord {
 
 const isSession = (key: string): boolean => key.startsWith(`${sessionsTable.name}/`)
 
-export const finalSigma: Migration = {
+export const finalSigmaMigration: Migration = {
   schema: 2,
   concerns: (key) => (/[ςσ]/.test(key) && parseKey(key) !== undefined) || isSession(key),
   isOld: (key) => parseKey(key)?.owner.includes('ς') ?? false,

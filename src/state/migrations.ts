@@ -10,14 +10,14 @@
  */
 import { MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type StoredRecord, type Write } from '#store'
 import type { Migration, MigrationPlan } from './migration.ts'
-import { finalSigma } from './migration-final-sigma.ts'
+import { finalSigmaMigration } from './migration-final-sigma.ts'
 
-const MIGRATIONS: readonly Migration[] = [finalSigma]
+const MIGRATIONS: readonly Migration[] = [finalSigmaMigration]
 /** Space reserved in each transaction for the header, which the first transaction also writes. */
 const HEADER_RESERVE_BYTES = 1_024
 
 /** Whether the record under this key has an earlier schema. */
-export const isOld = (key: string): boolean => MIGRATIONS.some((migration) => migration.isOld(key))
+export const hasOldSchema = (key: string): boolean => MIGRATIONS.some((migration) => migration.isOld(key))
 
 /** Collects the records that migrations need during a load. */
 export class MigrationInputCollector {

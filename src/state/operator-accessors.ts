@@ -2,7 +2,7 @@
  * Read and write accessors for datacenter-level records: federation states, autopilot settings and replication state.
  */
 import { type AutopilotConfig, type DataSet, type FederationState, type FollowedPrimary, ReplicationTerm } from '#codec'
-import { autopilotKey, dataSetKey, followedPrimaryKey, replicationTermKey } from './operator-declarations.ts'
+import { autopilotKey, followedPrimaryKey, replicationTermKey, storeIdKey } from './operator-declarations.ts'
 import type { WritePlan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
@@ -62,8 +62,8 @@ export function operatorReads(source: ReadSource): OperatorReads {
     },
     dataSet: () => {
       const { dataSet } = source.tables()
-      source.see(dataSet.recordTopic(dataSetKey))
-      return dataSet.get(dataSetKey)?.value
+      source.see(dataSet.recordTopic(storeIdKey))
+      return dataSet.get(storeIdKey)?.value
     },
   }
 }
@@ -89,7 +89,7 @@ export function operatorWrites(plan: WritePlan): OperatorWrites {
     deleteFederationState: (datacenter) => plan.delete(plan.tables().federationStates, datacenter),
     putAutopilotConfig: (config) => plan.put(plan.tables().autopilot, autopilotKey, config),
     putFollowedPrimary: (followed) => plan.put(plan.tables().followedPrimary, followedPrimaryKey, followed),
-    putDataSet: (dataSet) => plan.put(plan.tables().dataSet, dataSetKey, dataSet),
+    putDataSet: (dataSet) => plan.put(plan.tables().dataSet, storeIdKey, dataSet),
     beginReplicationTerm() {
       const { replicationTerm: copyingTerm } = plan.tables()
       const before = copyingTerm.get(replicationTermKey)?.value.Number ?? 0

@@ -41,9 +41,9 @@ export const replicationTermTable: TableDeclaration<ReplicationTerm> = {
   indexes: {},
 }
 
-export const dataSetKey: string = joinKey('data-set', SINGLETON_KEY)
+export const storeIdKey: string = joinKey('data-set', SINGLETON_KEY)
 
-export const dataSetTable: TableDeclaration<DataSet> = {
+export const storeIdTable: TableDeclaration<DataSet> = {
   name: 'data-set',
   schema: DataSet,
   matchesKey: (_, key) => key === SINGLETON_KEY,

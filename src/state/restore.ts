@@ -21,8 +21,8 @@ import {
   signingCaTable,
 } from './ca-declarations.ts'
 import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
-import { isOld } from './migrations.ts'
-import { dataSetKey, dataSetTable } from './operator-declarations.ts'
+import { hasOldSchema } from './migrations.ts'
+import { storeIdKey, storeIdTable } from './operator-declarations.ts'
 import { decodeRecord, encodeRecord } from './records.ts'
 import { Slots } from './slots.ts'
 import { Tables } from './tables.ts'
@@ -59,12 +59,12 @@ export class RestoredRecordValidator {
    */
   check({ key, value }: KeyValueRecord): void {
     if (key === HEADER_KEY) decodeHeader(value)
-    else if (isOld(key)) this.#tables.json(key, value)
+    else if (hasOldSchema(key)) this.#tables.json(key, value)
     else this.#tables.check(key, value)
   }
 }
 
-const DATA_SET_KEY = `${dataSetTable.name}/${dataSetKey}`
+const DATA_SET_KEY = `${storeIdTable.name}/${storeIdKey}`
 const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
 
 /**
@@ -114,7 +114,7 @@ const dataSetRecord = (dataSet: DataSet, Origin: string): KeyValueRecord => {
 }
 
 function originIn({ value }: KeyValueRecord): string {
-  const { ID, Origin } = decodeRecord(DataSet, dataSetTable.name, dataSetKey, value)
+  const { ID, Origin } = decodeRecord(DataSet, storeIdTable.name, storeIdKey, value)
   return Origin || ID
 }
 

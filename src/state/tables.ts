@@ -52,10 +52,10 @@ import { copySuffix, firstPart, sortKeyOf } from './keys.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
 import {
   autopilotTable,
-  dataSetTable,
   federationStatesTable,
   followedPrimaryTable,
   replicationTermTable,
+  storeIdTable,
 } from './operator-declarations.ts'
 import { preparedQueriesTable } from './prepared-query-declarations.ts'
 import { decodeRecord, withoutIndexes } from './records.ts'
@@ -156,7 +156,7 @@ export class Tables {
     this.autopilot = this.#add(autopilotTable)
     this.followedPrimary = this.#add(followedPrimaryTable)
     this.replicationTerm = this.#add(replicationTermTable)
-    this.dataSet = this.#add(dataSetTable)
+    this.dataSet = this.#add(storeIdTable)
     this.sessions = this.#add(sessionsTable)
     this.sessionRenewals = this.#add(sessionRenewalsTable)
     this.lockDelays = this.#add(lockDelaysTable)

@@ -8,7 +8,7 @@ import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
 import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
 import { allUpstreams } from './resources/outbound.ts'
-import { outlierInputs, targetOutliers } from './resources/outlier-detection.ts'
+import { outlierInputs, targetOutlierDetection } from './resources/outlier-detection.ts'
 
 /** The EDS resources that were generated from a proxy config. */
 export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
@@ -55,7 +55,8 @@ const sameOutlierInputs = new IdentityMemo<boolean>()
 function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluster, now: ResolvedCluster): boolean {
   if (sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierInputs(old), outlierInputs(now)))) return true
   const upstream = upstreamOfCluster(allUpstreams(proxyConfig), now.Name)
-  const outliers = (cluster: ResolvedCluster) => upstream && targetOutliers(proxyConfig.Datacenter, cluster, upstream)
+  const outliers = (cluster: ResolvedCluster) =>
+    upstream && targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
   return isDeepStrictEqual(outliers(old), outliers(now))
 }
 

@@ -8,7 +8,7 @@ import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
 import { typed } from './messages.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
-import { managerOf } from './resources/listener-settings.ts'
+import { connectionManagerOf } from './resources/listener-settings.ts'
 import type { EnvoyBuild } from './resources/render-context.ts'
 import { readScenario, replay, type Scenario } from './testing/scenario-fixture.ts'
 
@@ -74,7 +74,9 @@ const namesOf = ({ listeners }: ProxyResources) => listeners.map(({ name }) => n
 const listenerOf = ({ listeners }: ProxyResources, name: string): Listener =>
   listeners.find((each) => each.name === name) ?? assert.fail(`there is no listener ${name}`)
 const managerAt = (listener: Listener) =>
-  (listener.filter_chains ?? []).flatMap(({ filters }) => (filters ?? []).flatMap((each) => managerOf(each) ?? []))[0]
+  (listener.filter_chains ?? []).flatMap(({ filters }) =>
+    (filters ?? []).flatMap((each) => connectionManagerOf(each) ?? []),
+  )[0]
 
 const MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'
 const ROUTER = { name: 'router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) }
@@ -220,7 +222,9 @@ test('a named port cannot be used to bypass required L7 filters', async () => {
     Object.fromEntries(
       (listenerOf(resources, name).filter_chains ?? []).map(({ filter_chain_match: match, filters = [] }) => [
         match?.server_names?.[0]?.split('.port.')[0] ?? '',
-        filters.map((filter) => managerOf(filter)?.http_filters?.some((each) => each.name?.includes('lua')) ?? false),
+        filters.map(
+          (filter) => connectionManagerOf(filter)?.http_filters?.some((each) => each.name?.includes('lua')) ?? false,
+        ),
       ]),
     )
   const optional = await told({ ports, extensions: [lua] })

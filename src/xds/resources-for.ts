@@ -9,7 +9,7 @@ import type { ProxyConfig } from '#mesh'
 import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
 import { jsonObject } from './resources/access-logs.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
-import { withHybridKeys } from './resources/key-exchange.ts'
+import { withHybridKeyExchange } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import { renderResources } from './resources/render.ts'
@@ -20,7 +20,7 @@ export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): 
   for (const what of 'Unsupported' in proxyConfig ? proxyConfig.Unsupported : []) {
     context.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
-  return withHybridKeys(customized(proxyConfig, settingsOf(proxyConfig, context), context), context.envoy)
+  return withHybridKeyExchange(customized(proxyConfig, settingsOf(proxyConfig, context), context), context.envoy)
 }
 
 /**

@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import type { ResourceKind } from './resources/kinds.ts'
 import { REMOTE_GATEWAY_SETTINGS } from './resources/mesh-gateway.ts'
-import { ADS, HEALTHY_ONLY, NO_TIMEOUTS } from './resources/values.ts'
+import { ADS, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
@@ -24,7 +24,7 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
   const isOfGateway = kind === 'clusters' && scenario.proxy.includes('-gateway mesh')
   const isAway = ({ name }: { readonly name?: unknown }) => String(name).startsWith('dc2.')
   const resources: typeof recorded = isOfGateway
-    ? recorded.map((cluster) => (isAway(cluster) ? cluster : { ...HEALTHY_ONLY, ...cluster }))
+    ? recorded.map((cluster) => (isAway(cluster) ? cluster : { ...PANIC_MODE_DISABLED, ...cluster }))
     : recorded
   if (scenario.proxy.includes('-gateway terminating') && kind === 'routes') return withoutDefaultTimeouts(resources)
   if (scenario.name === 'prepared-query' && kind === 'clusters') {

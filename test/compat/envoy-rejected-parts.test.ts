@@ -16,7 +16,7 @@ import {
   addressOf,
   FedStream,
   type FilterChain,
-  httpManager,
+  httpConnectionManager,
   type Route,
   type RouteConfiguration,
 } from '../../src/xds/delta/testing/fed-stream-fixture.ts'
@@ -41,7 +41,7 @@ const SETS_HOST = { request_headers_to_add: [{ header: { key: 'host', value: 'ot
 const chain = (address_prefix: string, statPrefix: string, only: Route): FilterChain => ({
   filter_chain_match: { prefix_ranges: [{ address_prefix, prefix_len: 32 }] },
   filters: [
-    httpManager({
+    httpConnectionManager({
       statPrefix,
       protocol: 'http',
       routes: { virtual_hosts: [{ name: 'all', domains: ['*'], routes: [only] }] },
@@ -59,7 +59,9 @@ for (const [name, binary] of [
     const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[], fields: RouteConfiguration = {}) => {
       const listener = {
         ...{ name: 'shared', address: addressOf({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
-        default_filter_chain: { filters: [httpManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })] },
+        default_filter_chain: {
+          filters: [httpConnectionManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })],
+        },
       }
       fed.feed([listener], [{ name: 'shared', virtual_hosts, validate_clusters: true, ...fields }])
     }

@@ -30,7 +30,7 @@ interface Listed extends CertificateStatus {
 }
 
 /** Shows the certificates that are in use. */
-export function Calendar({ views }: { readonly views: readonly DatacenterView[] }) {
+export function CertificateCalendar({ views }: { readonly views: readonly DatacenterView[] }) {
   const all = views
     .flatMap(({ from, live: { value } }) =>
       (value?.Certificates ?? []).map((certificate): Listed => ({ ...certificate, datacenter: from })),

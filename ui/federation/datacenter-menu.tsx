@@ -5,7 +5,7 @@ import { useRef } from 'preact/hooks'
 import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, samePageIn } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
-import { healthOfDatacenter, useDatacenters, useOwnStatus } from './federation.ts'
+import { healthOfDatacenter, useDatacenters, useLocalFederationStatus } from './federation.ts'
 
 export function DatacenterBadges({ datacenter }: { readonly datacenter: string }) {
   return (
@@ -19,7 +19,7 @@ export function DatacenterBadges({ datacenter }: { readonly datacenter: string }
 export function DatacenterMenu() {
   const list = useRef<HTMLDivElement>(null)
   const names = useDatacenters()
-  const { value: status } = useOwnStatus()
+  const { value: status } = useLocalFederationStatus()
   const { datacenter: chosen } = currentRoute.value
   const healthIn = (name: string) => healthOfDatacenter(status?.Datacenters.find(({ Name }) => Name === name))
   return (

@@ -5,10 +5,10 @@
 import { HealthMark } from '../parts/health.tsx'
 import { Page, QueryResult } from '../parts/parts.tsx'
 import { facts } from '../server/facts.ts'
-import { Calendar } from './calendar.tsx'
+import { CertificateCalendar } from './calendar.tsx'
 import { Datacenters } from './datacenters.tsx'
 import { Failures } from './failures.tsx'
-import { type DatacenterView, useViews } from './federation.ts'
+import { type DatacenterView, useDatacenterViews } from './federation.ts'
 import { Problems, problemsIn } from './federation-problems.tsx'
 import { Links } from './links.tsx'
 import { Timeline } from './timeline.tsx'
@@ -16,7 +16,7 @@ import { describeBrokenLinks } from './verdict.ts'
 
 /** Shows the federation as seen from each of its datacenters. */
 export function FederationPage({ datacenter }: { readonly datacenter: string }) {
-  const views = useViews()
+  const views = useDatacenterViews()
   const own = views.find(({ from }) => from === facts.datacenter)?.live ?? {}
   return (
     <Page title="Federation" datacenter={datacenter}>
@@ -28,7 +28,7 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
             {views.length > 1 && <Links views={views} />}
             <Datacenters views={views} />
             <Timeline views={views} />
-            <Calendar views={views} />
+            <CertificateCalendar views={views} />
           </>
         )}
       </QueryResult>

@@ -20,7 +20,7 @@ export function useDatacenters(): readonly string[] {
 }
 
 /** Watches the federation status of the server that serves the UI. */
-export function useOwnStatus(): Live<FederationStatus> {
+export function useLocalFederationStatus(): Live<FederationStatus> {
   return useLive<FederationStatus>(STATUS)
 }
 
@@ -31,7 +31,7 @@ export interface DatacenterView {
 }
 
 /** Watches every datacenter's view of the federation. */
-export function useViews(): readonly DatacenterView[] {
+export function useDatacenterViews(): readonly DatacenterView[] {
   const names = useDatacenters()
   const paths = names.map((name) => (name === facts.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
   const lives = useLiveQueries<FederationStatus>(paths)

@@ -9,7 +9,7 @@ import { pluralize } from '../parts/parts.tsx'
 import { msText, rateText } from '../parts/units.tsx'
 import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
-import { halvesBetween, type LinkHalfPaths, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
+import { type LinkHalfPaths, linkHalfPaths, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
 
 /** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
@@ -31,7 +31,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
   const places = positionsFor(datacenters.length, sizes)
   const placeOf = (name: string) => places[datacenters.findIndex((each) => each.name === name)] ?? [0, 0]
   const halvesOf = ({ directions: [{ from, to }] }: Link) =>
-    halvesBetween(placeOf(from), placeOf(to), sizes, datacenters.length)
+    linkHalfPaths(placeOf(from), placeOf(to), sizes, datacenters.length)
   const isLabelled = (link: Link) => link === chosen || datacenters.length <= MAX_LABELLED
   return (
     <svg

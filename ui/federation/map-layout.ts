@@ -66,7 +66,7 @@ export interface LinkHalfPaths {
  * Builds the line between two points. With many datacenters, the line is bent to pass between the other datacenters'
  * boxes.
  */
-export function halvesBetween(from: Point, to: Point, { width, height }: MapSizes, count: number): LinkHalfPaths {
+export function linkHalfPaths(from: Point, to: Point, { width, height }: MapSizes, count: number): LinkHalfPaths {
   const bend = count < MIN_COUNT_FOR_BEND ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [
     x1 + (x2 - x1) * share,

@@ -60,7 +60,7 @@ const RENAMED: Readonly<Record<string, string | undefined>> = {
  * Converts a configuration key to its agent API field name, such as `tls_server_name` to `TLSServerName`. Returns
  * undefined if the API has no such field.
  */
-export function bodyKey(key: string): string | undefined {
+export function apiFieldNameOf(key: string): string | undefined {
   if (Object.hasOwn(RENAMED, key)) return RENAMED[key]
   return key
     .split('_')
@@ -167,7 +167,7 @@ function firstPlace(tree: Tree): string {
 function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {
   const out: { [key: string]: DefinitionValue } = {}
   for (const [key, value] of Object.entries(tree)) {
-    const name = bodyKey(key)
+    const name = apiFieldNameOf(key)
     const spec = table[key]
     // A check's `id` and `check_id` are synonyms, and only `CheckID` is valid in every request body.
     const bodyName = key === 'id' && Object.hasOwn(table, 'check_id') ? 'CheckID' : name

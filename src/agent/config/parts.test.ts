@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { planReload } from '../reload.ts'
-import { bodyKey } from './definitions.ts'
+import { apiFieldNameOf } from './definitions.ts'
 import { AGENT_FLAGS, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
@@ -46,7 +46,7 @@ test('nearestKey() matches misspellings but not unrelated names', () => {
   assert.equal(nearestKey(CONFIG_KEYS, 'x'.repeat(100_000)), undefined)
 })
 
-test('bodyKey() converts keys to agent API field names', () => {
+test('apiFieldNameOf() converts keys to agent API field names', () => {
   assert.deepEqual(
     [
       'id',
@@ -59,7 +59,7 @@ test('bodyKey() converts keys to agent API field names', () => {
       'ttl',
       'check_id',
       'namespace',
-    ].map(bodyKey),
+    ].map(apiFieldNameOf),
     [
       'ID',
       'EnableTagOverride',
@@ -74,7 +74,7 @@ test('bodyKey() converts keys to agent API field names', () => {
     ],
   )
   for (const key of [...Object.keys(SERVICE_KEYS), ...Object.keys(CHECK_KEYS)]) {
-    assert.ok(bodyKey(key) === undefined || /^[A-Z]/.test(bodyKey(key) ?? ''), key)
+    assert.ok(apiFieldNameOf(key) === undefined || /^[A-Z]/.test(apiFieldNameOf(key) ?? ''), key)
   }
 })
 

@@ -6,7 +6,7 @@ import { messageOf } from '#base'
 import { type AclPort, type DownPolicy, reapExpiredTokens, seedAcls } from '#endpoints'
 import type { Federation } from '#federation'
 import type { State } from '#state'
-import { type AgentTokens, takeBootstrapReset } from '../agent-tokens.ts'
+import { type AgentTokens, consumeAclBootstrapResetFile } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Dependencies of `aclPort()`, which supplies the ACL settings to the RPC endpoints. */
@@ -36,7 +36,7 @@ export function aclPort(
       const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]
       return { tokens: all, ofFiles, node: config.nodeName }
     },
-    takeBootstrapReset: () => takeBootstrapReset(dataDir),
+    takeBootstrapReset: () => consumeAclBootstrapResetFile(dataDir),
     replicationStatus: () => federation.aclReplicationStatus(acl.enabled),
   }
 }

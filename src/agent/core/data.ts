@@ -12,8 +12,8 @@ import { agentError } from '../agent-errors.ts'
 import type { ComponentStack } from '../component-stack.ts'
 import { etcdRecordState } from '../etcd/record.ts'
 import { dataDirCreatedMs } from '../node-id.ts'
-import { DataSetGuard } from '../store/data-set-guard.ts'
-import { checkExternalStore, dataLeftBehind } from '../store/location.ts'
+import { StoreIdGuard } from '../store/data-set-guard.ts'
+import { checkExternalStore, findAbandonedDataPath } from '../store/location.ts'
 import { openManagedStore, openStore, usesManagedEtcd } from '../store/open-store.ts'
 import type { OpenStore } from '../store/options.ts'
 import type { CoreNetwork } from './network.ts'
@@ -66,7 +66,7 @@ export async function openStandaloneStore(
  * Opens the datacenter's state, after verifying that no other server of the datacenter uses a different store. @throws
  * OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
  */
-export async function openData(
+export async function openDatacenterState(
   options: CoreOptions,
   dependencies: CoreDependencies,
   { ownStore, gossip, calls, joined }: CoreNetwork & { readonly ownStore: OpenStore | undefined },
@@ -76,7 +76,7 @@ export async function openData(
   const { clock, logSink, metrics } = dependencies
   const { datacenter } = config
   const log = logSink.logger('agent.server')
-  const oneDataSet = new DataSetGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
+  const oneDataSet = new StoreIdGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
   await Promise.race([joined, sleep(clock, FIRST_JOIN_TIMEOUT_MS)])
   const store =
     ownStore ??
@@ -97,7 +97,7 @@ async function openSharedStore(
   options: CoreOptions,
   dependencies: CoreDependencies,
   lan: GossipPool,
-  oneDataSet: DataSetGuard,
+  oneDataSet: StoreIdGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
   // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if the
@@ -127,7 +127,7 @@ async function openSharedStore(
  */
 async function dataSetOf(
   state: State,
-  oneDataSet: DataSetGuard,
+  oneDataSet: StoreIdGuard,
   { config, dataDir }: CoreOptions,
   { clock, random }: CoreDependencies,
 ): Promise<DataSet> {
@@ -136,7 +136,7 @@ async function dataSetOf(
   // A store written by an earlier Hanse version has data but no identity record.
   const isEmpty = state.read((tx) => tx.nodes.all()).value.length === 0
   if (isEmpty) {
-    const kept = dataLeftBehind(config.store, dataDir)
+    const kept = findAbandonedDataPath(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
     const conflict = await oneDataSet.findConflict({ joins: false })
     // Another server that shares the store may have just created the `DataSet` record.

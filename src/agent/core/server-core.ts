@@ -16,7 +16,7 @@ import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { OpenStore } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
-import { openData, openStandaloneStore } from './data.ts'
+import { openDatacenterState, openStandaloneStore } from './data.ts'
 import { makeEndpoints } from './endpoints.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
 import { Leadership } from './leadership.ts'
@@ -76,7 +76,7 @@ export async function startServerCore(
   )
   const network = await startNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
-  const { store, state, mustStop } = await openData(options, dependencies, { ...network, ownStore }, started)
+  const { store, state, mustStop } = await openDatacenterState(options, dependencies, { ...network, ownStore }, started)
   // Write the recovery token only after the store is open. A second server on the same data directory fails to open the
   // store, and so cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''

@@ -7,14 +7,14 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { type EtcdMember, EtcdMemberAdded, EtcdMemberId, EtcdMembers, EtcdStatus } from '#codec'
 import { EtcdMembership } from '#store'
 import { startMember } from '../../../test/support/etcd-member.ts'
-import { joinMembers, rejectClonedMember } from './joining.ts'
+import { joinEtcdCluster, rejectClonedMember } from './joining.ts'
 
 const SELF = { name: 's1', peerUrl: 'http://10.0.0.9:2380' }
 
 /** Mocks an etcd cluster that lists "s1" at another address, where the member with ID `answering` responds. */
 async function withNamesake(
   answering: bigint,
-  use: (dependencies: Parameters<typeof joinMembers>[1], removed: readonly bigint[]) => Promise<void>,
+  use: (dependencies: Parameters<typeof joinEtcdCluster>[1], removed: readonly bigint[]) => Promise<void>,
 ): Promise<void> {
   const removed: bigint[] = []
   let members: EtcdMember[] = []
@@ -52,7 +52,7 @@ async function withNamesake(
 
 test('a server neither replaces a live member with its name nor starts with a clone of its data', () =>
   withNamesake(1n, async (dependencies, removed) => {
-    await assert.rejects(joinMembers(SELF, dependencies), {
+    await assert.rejects(joinEtcdCluster(SELF, dependencies), {
       code: 'ETCD_NAME_TAKEN',
       message: /"s1".*10\.0\.0\.1:2380" has the same name$/,
     })
@@ -63,6 +63,6 @@ test('a server neither replaces a live member with its name nor starts with a cl
 test('a server replaces a dead member with its name, even if another member now has that address', () =>
   withNamesake(2n, async (dependencies, removed) => {
     await rejectClonedMember(SELF, dependencies)
-    assert.deepEqual(await joinMembers(SELF, dependencies), [SELF])
+    assert.deepEqual(await joinEtcdCluster(SELF, dependencies), [SELF])
     assert.deepEqual(removed, [1n])
   }))

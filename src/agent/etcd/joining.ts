@@ -43,7 +43,7 @@ export interface JoiningDependencies {
  * @returns all etcd members
  * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the signal's reason
  */
-export async function joinMembers(
+export async function joinEtcdCluster(
   self: InitialMember,
   dependencies: JoiningDependencies,
 ): Promise<readonly InitialMember[]> {

@@ -23,7 +23,7 @@ import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { awaitBootstrapDecision } from './agreement.ts'
 import type { BootstrapDecision, InitialMember } from './bootstrap.ts'
 import { memberIdentity, memberTls, serverNameOf } from './certificates.ts'
-import { becomeVoter, joinMembers, rejectClonedMember } from './joining.ts'
+import { becomeVoter, joinEtcdCluster, rejectClonedMember } from './joining.ts'
 import { EtcdMembers } from './members.ts'
 import { EtcdPeers } from './peers.ts'
 import { EtcdDirectory, type EtcdRecord } from './record.ts'
@@ -227,7 +227,7 @@ export class ManagedEtcd {
     }
     log.info('joining the existing etcd cluster', { endpoints: decision.clientUrls.join(',') })
     const record = { ...this.#owner, bootstrap: undefined, begun: false }
-    const cluster = await joinMembers(this.#self, this.#joining)
+    const cluster = await joinEtcdCluster(this.#self, this.#joining)
     this.#directory.write(record)
     await this.#launch(run, cluster)
     return record

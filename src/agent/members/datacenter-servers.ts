@@ -6,7 +6,7 @@
 import { type Clock, formatDuration, formatHostPort, type Logger, messageOf, sleep } from '#base'
 import { AutopilotConfig, decode, EmptyReadRequest, encode, RaftStats } from '#codec'
 import { type DatacenterServer, endpointError, type Freshness, type ServersPort, status } from '#endpoints'
-import { asServer, concernsServers, type LocalServers } from '#federation'
+import { asServer, isServerMemberEvent, type LocalServers } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { netError } from '#net'
 import type { State } from '#state'
@@ -57,7 +57,7 @@ export class DatacenterServers implements ServersPort {
     })
     this.#dependencies = dependencies
     this.#cancel = dependencies.lan.on((event) => {
-      if (!concernsServers(event)) return
+      if (!isServerMemberEvent(event)) return
       this.#trackStatuses()
       if (event.type === 'member-join') void this.#checkCertificates(event.members)
     })

@@ -24,7 +24,7 @@ export interface Plans {
 }
 
 /** Called for an invalid definition, which is skipped unless this callback throws. */
-export type OnFault = (definition: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => void
+export type OnInvalidDefinition = (definition: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => void
 
 /**
  * Validates the definitions of a configuration and plans their registrations.
@@ -33,7 +33,7 @@ export type OnFault = (definition: ServiceDefinitionBody | CheckDefinitionBody, 
  */
 export function planDefinitions(
   { services, checks }: Definitions,
-  { held, rules, onFault }: { held: LocalServices; rules: DefinitionRules; onFault: OnFault },
+  { held, rules, onFault }: { held: LocalServices; rules: DefinitionRules; onFault: OnInvalidDefinition },
 ): Plans {
   const each = <T>(bodies: readonly ServiceDefinitionBody[], plan: (body: ServiceDefinitionBody) => readonly T[]) =>
     bodies.flatMap((body) => {

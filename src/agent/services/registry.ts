@@ -18,7 +18,7 @@ import { servicesError } from './errors.ts'
 import { ExposedChecks } from './exposed-checks.ts'
 import { LocalFiles } from './files.ts'
 import { maintenanceCheck, maintenanceId } from './maintenance.ts'
-import { type Definitions, type OnFault, type Plans, planCheck, planDefinitions } from './plans.ts'
+import { type Definitions, type OnInvalidDefinition, type Plans, planCheck, planDefinitions } from './plans.ts'
 import {
   checkFromJson,
   checkToJson,
@@ -56,7 +56,7 @@ export const MAX_DOWNTIME_MS = 5 * 60_000
  * here, because enabling script checks takes effect only after a restart. In that case the error message says that a
  * restart is needed.
  */
-const rejectDefinition: OnFault = ({ Name = '' }, error) => {
+const rejectDefinition: OnInvalidDefinition = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
 }
 
@@ -234,7 +234,7 @@ export class LocalRegistry {
    * @returns a function that applies the change
    * @throws the errors of `planDefinitions()`
    */
-  prepare(definitions: Definitions, onFault: OnFault = rejectDefinition): () => void {
+  prepare(definitions: Definitions, onFault: OnInvalidDefinition = rejectDefinition): () => void {
     const planned = planDefinitions(definitions, {
       held: this.services,
       rules: this.#rules('configuration'),

@@ -7,7 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, silentLogger } from '#base'
 import { DataSet, encode } from '#codec'
 import type { GossipEvent, GossipPool, Member } from '#gossip'
-import { DataSetGuard } from './data-set-guard.ts'
+import { StoreIdGuard } from './data-set-guard.ts'
 
 const tags = { role: 'consul', dc: 'dc1', id: 'two', port: '8300', vsn: '2', build: '1.20.0:x', raft_vsn: '3' }
 const other = { name: 's2', address: '127.0.0.1', port: 8301, status: 'alive', tags } as unknown as Member
@@ -23,7 +23,7 @@ for (const isTold of [true, false]) {
     }
     const lan = { members: () => [other], on } as unknown as GossipPool
     const calls = { call: async () => encode(DataSet, theirs) }
-    const one = new DataSetGuard({ datacenter: 'dc1', nodeId: 'one' }, { lan, calls, clock, log: silentLogger })
+    const one = new StoreIdGuard({ datacenter: 'dc1', nodeId: 'one' }, { lan, calls, clock, log: silentLogger })
     one.monitor(theirs)
     await turn()
     assert.equal(one.signal.aborted, false)

@@ -10,7 +10,7 @@
 import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DataSet, decode, EmptyReadRequest, encode } from '#codec'
 import { status } from '#endpoints'
-import { asServer, concernsServers, type LocalServers } from '#federation'
+import { asServer, isServerMemberEvent, type LocalServers } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { agentError } from '../agent-errors.ts'
 import { ETCD_TAG } from '../etcd/candidates.ts'
@@ -23,7 +23,7 @@ const CALL_TIMEOUT_MS = 2_000
 /** Delay between the two checks that must both find a conflict before startup is aborted. */
 const CONFIRM_MS = 1_000
 
-export interface DataSetGuardDependencies {
+export interface StoreIdGuardDependencies {
   readonly lan: GossipPool
   readonly calls: Pick<LocalServers, 'call'>
   readonly clock: Clock
@@ -34,9 +34,9 @@ export interface DataSetGuardDependencies {
  * Detects whether another server in the datacenter uses a different store, and decides which of the two servers must
  * stop.
  */
-export class DataSetGuard {
+export class StoreIdGuard {
   readonly #self: { readonly datacenter: string; readonly nodeId: string }
-  readonly #dependencies: DataSetGuardDependencies
+  readonly #dependencies: StoreIdGuardDependencies
   readonly #conflict = new AbortController()
   /**
    * The servers that have confirmed that they use the same store as this server. Each entry consists of the server's
@@ -49,7 +49,7 @@ export class DataSetGuard {
   #timer: Timer | undefined
   #looking = false
 
-  constructor(self: { readonly datacenter: string; readonly nodeId: string }, dependencies: DataSetGuardDependencies) {
+  constructor(self: { readonly datacenter: string; readonly nodeId: string }, dependencies: StoreIdGuardDependencies) {
     this.#self = self
     this.#dependencies = dependencies
   }
@@ -102,7 +102,7 @@ export class DataSetGuard {
     }
     const again = clock.every(RECHECK_INTERVAL_MS, recheckAll)
     const stopListening = lan.on((event) => {
-      if (concernsServers(event)) recheckAll()
+      if (isServerMemberEvent(event)) recheckAll()
     })
     this.#cancel = () => {
       again.cancel()

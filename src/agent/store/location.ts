@@ -95,7 +95,7 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
 }
 
 /** Returns the path of existing data that the configured store would abandon, or undefined if there is none. */
-export function dataLeftBehind({ kind }: StoreConfig, dataDir: string): string | undefined {
+export function findAbandonedDataPath({ kind }: StoreConfig, dataDir: string): string | undefined {
   if (kind !== 'named-etcd') return undefined
   if (existsSync(join(embeddedStoreIn(dataDir), 'store.db'))) return embeddedStoreIn(dataDir)
   return etcdRecordState(dataDir) === 'none' ? undefined : join(dataDir, 'etcd')

@@ -5,7 +5,7 @@
 import type { Random } from '#base'
 import { type DnsRecord, MAX_MESSAGE_BYTES, PLAIN_UDP_BYTES, type Question, type Reply, TYPE } from './message.ts'
 import { writeReply } from './message-writer.ts'
-import type { Resolution, Unit } from './resolution.ts'
+import type { AnswerGroup, Resolution } from './resolution.ts'
 import type { DnsSettings } from './settings.ts'
 
 /** The transport of a query, which determines the maximum response size. */
@@ -25,7 +25,7 @@ export function encodeToFit(
     choice === 'no' ? found.units.length : limitedCount(question, found.units, transport, settings, limitBytes)
   const units = choice === 'any' ? picked(found.units, count, random) : found.units.slice(0, count)
   const wasLimited = transport === 'udp' && limitedByTransport(count, found.units.length, settings)
-  const write = (kept: readonly Unit[], extras: boolean) => {
+  const write = (kept: readonly AnswerGroup[], extras: boolean) => {
     const isCut = wasLimited || kept.length < units.length
     return writeReply(question, replyOf(found, kept, extras, isCut, settings), {
       compress: !settings.disableCompression,
@@ -45,7 +45,7 @@ function limitOf(question: Question, transport: Transport): number {
 
 function limitedCount(
   question: Question,
-  units: readonly Unit[],
+  units: readonly AnswerGroup[],
   transport: Transport,
   settings: DnsSettings,
   limitBytes: number,
@@ -60,8 +60,8 @@ function limitedByTransport(count: number, total: number, settings: DnsSettings)
   return count < total && count === settings.udpAnswerLimit
 }
 
-/** Picks `count` record groups (`Unit`) in random order with a partial Fisher-Yates shuffle. */
-function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
+/** Picks `count` record groups (`AnswerGroup`) in random order with a partial Fisher-Yates shuffle. */
+function picked(units: readonly AnswerGroup[], count: number, random: Random): AnswerGroup[] {
   const out = [...units]
   for (let index = 0; index < count; index++) {
     const other = index + random.int(out.length - index)
@@ -75,13 +75,13 @@ function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
 }
 
 /**
- * Encodes as many record groups (`Unit`) as fit in the message. The groups have similar sizes, so the first estimate of
+ * Encodes as many record groups (`AnswerGroup`) as fit in the message. The groups have similar sizes, so the first estimate of
  * their number is close.
  */
 function cutToSize(
-  units: readonly Unit[],
+  units: readonly AnswerGroup[],
   allBytes: number,
-  write: (kept: readonly Unit[], extras: boolean) => Buffer,
+  write: (kept: readonly AnswerGroup[], extras: boolean) => Buffer,
   limit: number,
 ): Buffer {
   let best = write([], false)
@@ -99,7 +99,7 @@ function cutToSize(
 
 function replyOf(
   found: Resolution,
-  units: readonly Unit[],
+  units: readonly AnswerGroup[],
   extras: boolean,
   isCut: boolean,
   settings: DnsSettings,

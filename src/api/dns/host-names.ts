@@ -8,10 +8,10 @@ import { type Random, shuffled } from '#base'
 import { type AddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
-import { type Resolution, type Unit, unitOf } from './resolution.ts'
+import { type AnswerGroup, answerGroupOf, type Resolution } from './resolution.ts'
 
 /** Maximum CNAME chain length within our own domains, which breaks loops. */
-export const MAX_ALIASES = 3
+export const MAX_CNAME_CHAIN_LENGTH = 3
 /** Maximum host names resolved per answer. Further instances are returned without addresses. */
 const MAX_HOSTS = 16
 
@@ -57,7 +57,7 @@ export class CnameResolver {
     if (alias === undefined || alias.answer.data.kind !== 'name') return found
     const named = (behind: readonly DnsRecord[]): Resolution => {
       const ttlSeconds = alias.answer.ttlSeconds
-      const units = [alias, ...behind.map((each) => unitOf(withMaxTtl(each, ttlSeconds))), ...others]
+      const units = [alias, ...behind.map((each) => answerGroupOf(withMaxTtl(each, ttlSeconds))), ...others]
       return { ...found, units, choice: 'no', sources: undefined }
     }
     const type = cnameTargetType(question.type)
@@ -140,7 +140,7 @@ function withTargets(
     if (addresses !== undefined) hosts.set(target.key, addresses)
   }
   if (hosts.size === 0) return found
-  const completed = found.units.map(async (unit): Promise<Unit> => {
+  const completed = found.units.map(async (unit): Promise<AnswerGroup> => {
     const { data, ttlSeconds } = unit.answer
     const addresses = data.kind === 'srv' ? await hosts.get(data.target.key) : undefined
     if (addresses === undefined) return unit

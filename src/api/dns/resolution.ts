@@ -1,5 +1,5 @@
 /**
- * A DNS answer before truncation: groups of records (`Unit`) that can be shuffled and dropped, plus the records common
+ * A DNS answer before truncation: groups of records (`AnswerGroup`) that can be shuffled and dropped, plus the records common
  * to all groups.
  */
 import { ipToBytes } from '#base'
@@ -10,7 +10,7 @@ import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName }
  * A group of records that are shuffled and dropped together: one answer record and its additional records (`extra`).
  * When space is short, the additional records are dropped first.
  */
-export interface Unit {
+export interface AnswerGroup {
   readonly answer: DnsRecord
   readonly essential: readonly DnsRecord[]
   readonly extra: readonly DnsRecord[]
@@ -19,7 +19,7 @@ export interface Unit {
 export interface Resolution {
   readonly rcode: number
   readonly authoritative: boolean
-  readonly units: readonly Unit[]
+  readonly units: readonly AnswerGroup[]
   readonly authority: readonly DnsRecord[]
   /** The additional records that do not belong to any one answer record. */
   readonly additional: readonly DnsRecord[]
@@ -49,7 +49,7 @@ export function resolution(given: Partial<Resolution>): Resolution {
   return { ...EMPTY, ...given }
 }
 
-export function unitOf(answer: DnsRecord): Unit {
+export function answerGroupOf(answer: DnsRecord): AnswerGroup {
   return { answer, essential: [], extra: [] }
 }
 

@@ -44,7 +44,15 @@ import {
   wireName,
 } from './message.ts'
 import { txtData } from './message-writer.ts'
-import { addressRecord, answersType, type Resolution, record, resolution, type Unit, unitOf } from './resolution.ts'
+import {
+  type AnswerGroup,
+  addressRecord,
+  answerGroupOf,
+  answersType,
+  type Resolution,
+  record,
+  resolution,
+} from './resolution.ts'
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
@@ -176,7 +184,9 @@ export class Resolver {
 
   #address(type: number, address: string): Resolution {
     const found = addressRecord(undefined, address, this.settings.nodeTtlSeconds)
-    return answersType(type, found.type) ? resolution({ units: [unitOf(found)] }) : resolution({ additional: [found] })
+    return answersType(type, found.type)
+      ? resolution({ units: [answerGroupOf(found)] })
+      : resolution({ additional: [found] })
   }
 
   #pointer(address: string, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
@@ -186,7 +196,10 @@ export class Resolver {
       const name = this.#reverse.nameOf(address, reply)
       if (name === undefined) return this.#nameError(domain, sources)
       const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
-      return resolution({ units: [unitOf(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))], sources })
+      return resolution({
+        units: [answerGroupOf(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))],
+        sources,
+      })
     })
   }
 
@@ -204,8 +217,8 @@ export class Resolver {
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
       const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
-      if (type === TYPE.TXT) return resolution({ units: texts.map(unitOf), sources })
-      if (type === TYPE.ANY) return resolution({ units: [address, ...texts].map(unitOf), sources })
+      if (type === TYPE.TXT) return resolution({ units: texts.map(answerGroupOf), sources })
+      if (type === TYPE.ANY) return resolution({ units: [address, ...texts].map(answerGroupOf), sources })
       const isAddress = type === TYPE.A || type === TYPE.AAAA || type === TYPE.CNAME
       if (!isAddress || !answersType(type, address.type)) return resolution({ sources })
       const extra = this.settings.enableAdditionalNodeMetaTxt ? texts : []
@@ -303,7 +316,7 @@ export class Resolver {
         throw error
       }),
     )
-    const units = address === '' ? [] : [unitOf(addressRecord(undefined, address, 0))]
+    const units = address === '' ? [] : [answerGroupOf(addressRecord(undefined, address, 0))]
     return resolution({ units, sources: undefined })
   }
 
@@ -312,8 +325,8 @@ export class Resolver {
     return (Checks ?? []).every(({ Status }) => Status === 'passing' || (Status === 'warning' && !onlyPassing))
   }
 
-  #targets(instances: readonly CheckServiceNode[], datacenter: string, domain: string, ttl: number): Unit[] {
-    const units: Unit[] = []
+  #targets(instances: readonly CheckServiceNode[], datacenter: string, domain: string, ttl: number): AnswerGroup[] {
+    const units: AnswerGroup[] = []
     for (const { Node, Service, Checks } of instances) {
       if (Node === null || Service === null) continue
       const own = Service.Address
@@ -348,8 +361,8 @@ export class Resolver {
       const names = named.map(({ name }) => record(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
       const additional = named.map(({ node, name }) => addressRecord(name, node.Address, ttl))
       const sources = source && [source]
-      if (type === TYPE.NS) return resolution({ units: names.map(unitOf), additional, sources })
-      return resolution({ units: [unitOf(this.#soa(domain))], authority: names, additional, sources })
+      if (type === TYPE.NS) return resolution({ units: names.map(answerGroupOf), additional, sources })
+      return resolution({ units: [answerGroupOf(this.#soa(domain))], authority: names, additional, sources })
     })
   }
 }
@@ -368,15 +381,15 @@ function withoutSelfReference(instance: CheckServiceNode, labels: readonly strin
   return { ...instance, Service: { ...Service, Address: '' } }
 }
 
-function addresses(instances: readonly CheckServiceNode[], type: number, ttl: number): Unit[] {
+function addresses(instances: readonly CheckServiceNode[], type: number, ttl: number): AnswerGroup[] {
   const seen = new Set<string>()
-  const units: Unit[] = []
+  const units: AnswerGroup[] = []
   for (const { Node, Service } of instances) {
     const address = Service?.Address || Node?.Address || ''
     if (address === '' || seen.has(address)) continue
     seen.add(address)
     const found = addressRecord(undefined, address, ttl)
-    if (answersType(type, found.type)) units.push(unitOf(found))
+    if (answersType(type, found.type)) units.push(answerGroupOf(found))
   }
   return units
 }

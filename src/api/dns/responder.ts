@@ -5,7 +5,7 @@ import { type Clock, FairSlots, type Logger, type Metrics, networkOf, type Rando
 import { DnsCache, MAX_DNS_KEY_BYTES, RepeatFilter, type ShareableDnsEntry } from '#cache'
 import type { Endpoints } from '#endpoints'
 import { encodeToFit, type Transport } from './fit.ts'
-import { CnameResolver, type DnsQueryContext, MAX_ALIASES } from './host-names.ts'
+import { CnameResolver, type DnsQueryContext, MAX_CNAME_CHAIN_LENGTH } from './host-names.ts'
 import { lookupOf } from './lookup.ts'
 import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
 import { writeFormatError } from './message-writer.ts'
@@ -137,7 +137,7 @@ export class Responder {
     const { settings } = this.#resolver
     const encode = (found: Resolution) => encodeToFit(question, found, transport, settings, this.#options.random)
     const slot = new AbortController()
-    const queryContext = { address: client, token, signal: slot.signal, aliasesLeft: MAX_ALIASES }
+    const queryContext = { address: client, token, signal: slot.signal, aliasesLeft: MAX_CNAME_CHAIN_LENGTH }
     const found = this.#resolve(question, queryContext)
     if (found === 'foreign') return this.#forward(question, { message, transport, client })
     if (!(found instanceof Promise)) {

@@ -9,18 +9,18 @@ import { deferHalfClose } from './half-close.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
 import type { CachedRequest } from './read-plan.ts'
 import type { ApiResponse } from './response.ts'
-import type { WholeRequest } from './whole-request.ts'
+import type { FastPathRequest } from './whole-request.ts'
 
-export interface DirectOptions {
+export interface FastPathExchangeOptions {
   readonly clock: Clock
   /** Writes a response. @returns whether the connection stays open */
   readonly write: (response: ApiResponse, socket: Socket) => boolean
 }
 
-export class DirectExchange extends Exchange {
-  readonly #request: WholeRequest
+export class FastPathExchange extends Exchange {
+  readonly #request: FastPathRequest
   readonly #socket: Socket
-  readonly #options: DirectOptions
+  readonly #options: FastPathExchangeOptions
   /** The state of the exchange. The value `last` means that the response was sent and the connection is closing. */
   #state: 'due' | 'answered' | 'last' | 'left' = 'due'
   #onGone: (() => void)[] = []
@@ -28,7 +28,7 @@ export class DirectExchange extends Exchange {
   known: CachedRequest | undefined
   onResponded: (() => void) | undefined
 
-  constructor(request: WholeRequest, socket: Socket, options: DirectOptions) {
+  constructor(request: FastPathRequest, socket: Socket, options: FastPathExchangeOptions) {
     super(options.clock)
     this.#request = request
     this.#socket = socket

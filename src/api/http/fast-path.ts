@@ -9,23 +9,23 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
 import { isCacheable, RepeatFilter, RequestCache, requestCacheKey } from '#cache'
-import { DirectExchange, type DirectOptions } from './direct.ts'
+import { FastPathExchange, type FastPathExchangeOptions } from './direct.ts'
 import type { CachedRequest } from './read-plan.ts'
 import { type InFlightCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
-import { parseWholeRequest } from './whole-request.ts'
+import { parseFastPathRequest } from './whole-request.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
 const PUT_OR_POST_FIRST_BYTE = 0x50
 
-export interface FastPathOptions extends DirectOptions {
+export interface FastPathOptions extends FastPathExchangeOptions {
   readonly random: Random
   /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
   /** Writes the cached response if it is still valid. @returns false if the request must take the slow path */
   readonly answer: (request: CachedRequest, socket: Socket) => boolean
   /** Runs the handler, which may respond asynchronously. @returns false if the request must take the slow path */
-  readonly handle: (exchange: DirectExchange, cached: CachedRequest | undefined) => boolean
+  readonly handle: (exchange: FastPathExchange, cached: CachedRequest | undefined) => boolean
 }
 
 /**
@@ -113,10 +113,10 @@ export class FastPath {
     if (isAdmitted) this.#requests.store(bytes, request)
   }
 
-  #handled(chunk: Buffer, socket: Socket, cached: CachedRequest | undefined): DirectExchange | undefined {
-    const request = parseWholeRequest(chunk, this.#options.maxHeadBytes)
+  #handled(chunk: Buffer, socket: Socket, cached: CachedRequest | undefined): FastPathExchange | undefined {
+    const request = parseFastPathRequest(chunk, this.#options.maxHeadBytes)
     if (request === undefined) return undefined
-    const exchange = new DirectExchange(request, socket, this.#options)
+    const exchange = new FastPathExchange(request, socket, this.#options)
     return this.#options.handle(exchange, cached) ? exchange : undefined
   }
 

@@ -9,7 +9,7 @@ export interface HttpsOptions extends SecureContextOptions {
 }
 
 /** Applies a new certificate and client verification settings to new connections. */
-export function renewTls(server: Server, { requestCert, rejectUnauthorized, ...context }: HttpsOptions): void {
+export function reloadTlsContext(server: Server, { requestCert, rejectUnauthorized, ...context }: HttpsOptions): void {
   server.setSecureContext(context)
   // Node.js reads these properties for each connection and has no setter for them.
   Object.assign(server, { requestCert, rejectUnauthorized })

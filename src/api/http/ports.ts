@@ -7,7 +7,7 @@ import { Server as NetServer, type Socket } from 'node:net'
 import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
 import { listenOn, listenOnSocket, type SocketFile } from '#net'
 import type { OnIdle } from './fast-path.ts'
-import { type HttpsOptions, renewTls } from './port-tls.ts'
+import { type HttpsOptions, reloadTlsContext } from './port-tls.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
 import type { InFlightCounts } from './request-queue.ts'
 
@@ -186,7 +186,7 @@ export class HttpPorts {
   renewTls(options: HttpsOptions): void {
     const tls = this.#withTickets(options)
     for (const shared of this.#shared) if (shared.tls) shared.tls = tls
-    for (const server of this.#secure) renewTls(server, tls)
+    for (const server of this.#secure) reloadTlsContext(server, tls)
   }
 
   /** Shuts down gracefully: stops accepting, finishes in-flight requests, and closes all ports and connections. */

@@ -17,19 +17,19 @@ import { andThen, type TimeSlicer } from './time-slicer.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
 
-export type Presented =
+export type ReadResponseContent =
   | { readonly kind: 'json'; readonly write: (pretty: boolean, work: TimeSlicer) => Buffer | Promise<Buffer> }
   | { readonly kind: 'bytes'; readonly status?: number; readonly headers: HeaderList; readonly body: Buffer }
   | { readonly kind: 'bare'; readonly status: number; readonly meta: boolean }
 
 /** Renders a reply as the JSON of a lazily computed value. */
-export const asJson = (value: () => unknown): Presented => ({
+export const asJson = (value: () => unknown): ReadResponseContent => ({
   kind: 'json',
   write: (pretty) => jsonBytes(value(), pretty),
 })
 
 /** Renders a reply as a JSON list. Long lists are time-sliced so that other requests can proceed. */
-export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) => unknown): Presented => ({
+export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) => unknown): ReadResponseContent => ({
   kind: 'json',
   write: (pretty, work) => work.run(jsonListBytes(items() ?? [], show, pretty)),
 })
@@ -120,7 +120,7 @@ export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
   readonly pretty: boolean
   /** Distinguishes routes that render the same reply differently. */
   readonly format: string
-  readonly present: (reply: R & QueryMeta) => Presented
+  readonly present: (reply: R & QueryMeta) => ReadResponseContent
 }
 
 export function readPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
@@ -277,7 +277,7 @@ class Plan<A, R> implements ReadPlan {
     return (gzip ? prepared.zipped : undefined) ?? prepared.plain
   }
 
-  #compose(presented: Presented, reply: QueryMeta, body: Buffer | undefined): ApiResponse {
+  #compose(presented: ReadResponseContent, reply: QueryMeta, body: Buffer | undefined): ApiResponse {
     const meta = this.#options.showsMeta === false ? [] : this.#meta(reply)
     if (presented.kind === 'bare') {
       return {

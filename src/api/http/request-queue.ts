@@ -7,7 +7,7 @@
  * caches. A lone write is not delayed.
  */
 import type { Socket } from 'node:net'
-import type { DirectExchange } from './direct.ts'
+import type { FastPathExchange } from './direct.ts'
 import { halfCloseOf } from './half-close.ts'
 
 /** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
@@ -55,7 +55,7 @@ export class RequestQueue {
   readonly #socket: Socket
   readonly #inFlight: InFlightCounts
   readonly #read: (chunk: Buffer) => void
-  #current: DirectExchange | undefined
+  #current: FastPathExchange | undefined
   /** Whether the queued data start with a write that is waiting for its batch. */
   #isDeferred = false
   #held: Buffer[] = []
@@ -84,7 +84,7 @@ export class RequestQueue {
    * Marks a request as the connection's current request until it is served.
    * @param onFree - called once the request has been served, unless more data have arrived
    */
-  take(exchange: DirectExchange, onFree: () => void): void {
+  take(exchange: FastPathExchange, onFree: () => void): void {
     if (exchange.hasResponded) {
       onFree()
       return
@@ -106,7 +106,7 @@ export class RequestQueue {
   }
 
   /** @returns the finished request, unless the connection has closed */
-  #end(): DirectExchange | undefined {
+  #end(): FastPathExchange | undefined {
     const current = this.#current
     this.#current = undefined
     if (current !== undefined) this.#count(current.method !== 'GET', -1)

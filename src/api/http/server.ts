@@ -21,7 +21,7 @@ import { endpointError } from '#endpoints'
 import { limitedLogger } from '#net'
 import { apiError } from '../errors.ts'
 import { Connections, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
-import type { DirectExchange } from './direct.ts'
+import type { FastPathExchange } from './direct.ts'
 import type { Exchange } from './exchange.ts'
 import { FastPath } from './fast-path.ts'
 import { configuredHeaders } from './header-text.ts'
@@ -43,7 +43,7 @@ import {
   RouteTable,
   type StreamHandler,
 } from './route.ts'
-import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
+import { MAX_FAST_PATH_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
 type Target = Extract<PathParseResult, { readonly kind: 'path' }>
@@ -133,7 +133,7 @@ export class HttpServer {
     this.#table = new RouteTable(options.routes)
     this.#fastPath = new FastPath({
       ...options,
-      maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_WHOLE_HEAD_BYTES, MAX_WHOLE_HEAD_BYTES),
+      maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_FAST_PATH_HEAD_BYTES, MAX_FAST_PATH_HEAD_BYTES),
       answer: (request, socket) => this.#serveCached(request, socket),
       handle: (exchange, cached) => this.#handleDirect(exchange, cached),
       write: (response, socket) => this.#writeDirect(response, socket),
@@ -287,7 +287,7 @@ export class HttpServer {
   }
 
   /** Runs the handler for a fast-path request. @returns false if the request must take the slow path */
-  #handleDirect(exchange: DirectExchange, cached: CachedRequest | undefined): boolean {
+  #handleDirect(exchange: FastPathExchange, cached: CachedRequest | undefined): boolean {
     if (this.#options.isServing?.() === false || !this.#writer.canWriteDirect) return false
     if (cached !== undefined && this.#isForCaller(cached)) {
       this.#serve(cached, exchange)

@@ -8,7 +8,7 @@ import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import { MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
-import { MAX_WHOLE_HEAD_BYTES, parseWholeRequest } from './whole-request.ts'
+import { MAX_FAST_PATH_HEAD_BYTES, parseFastPathRequest } from './whole-request.ts'
 
 interface Read {
   readonly method: string | undefined
@@ -39,7 +39,7 @@ async function readByNode(bytes: Buffer): Promise<readonly Read[]> {
 const NEXT = 'GET /next HTTP/1.1\r\nHost: next\r\n\r\n'
 
 async function compare(bytes: Buffer): Promise<boolean> {
-  const mine = parseWholeRequest(bytes)
+  const mine = parseFastPathRequest(bytes)
   if (mine === undefined) return false
   const { method, target, headers, body } = mine
   const [first, next, ...more] = await readByNode(Buffer.concat([bytes, Buffer.from(NEXT)]))
@@ -151,15 +151,15 @@ test('truncated, pipelined and oversized requests are left to node:http', () => 
   const whole = (headers: string, body = '') =>
     Buffer.from(`PUT /a HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
   const bytes = whole('', 'body')
-  assert.equal(parseWholeRequest(bytes)?.body.toString(), 'body')
+  assert.equal(parseFastPathRequest(bytes)?.body.toString(), 'body')
   for (let length = 0; length < bytes.length; length++)
-    assert.equal(parseWholeRequest(bytes.subarray(0, length)), undefined)
-  assert.equal(parseWholeRequest(Buffer.concat([bytes, Buffer.from('G')])), undefined)
-  assert.equal(parseWholeRequest(whole(`X-Long: ${'x'.repeat(MAX_WHOLE_HEAD_BYTES)}\r\n`)), undefined)
-  assert.equal(parseWholeRequest(bytes, bytes.length - 5), undefined)
+    assert.equal(parseFastPathRequest(bytes.subarray(0, length)), undefined)
+  assert.equal(parseFastPathRequest(Buffer.concat([bytes, Buffer.from('G')])), undefined)
+  assert.equal(parseFastPathRequest(whole(`X-Long: ${'x'.repeat(MAX_FAST_PATH_HEAD_BYTES)}\r\n`)), undefined)
+  assert.equal(parseFastPathRequest(bytes, bytes.length - 5), undefined)
   assert.equal(
-    parseWholeRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES)))?.body.length,
+    parseFastPathRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES)))?.body.length,
     MAX_UNAUTHORIZED_BODY_BYTES,
   )
-  assert.equal(parseWholeRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES + 1))), undefined)
+  assert.equal(parseFastPathRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES + 1))), undefined)
 })

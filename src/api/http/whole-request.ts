@@ -9,8 +9,8 @@
 import { MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
 
 /** Maximum size of a request head that this parser accepts. */
-export const MAX_WHOLE_HEAD_BYTES = 4_096
-const MAX_WHOLE_BYTES = MAX_WHOLE_HEAD_BYTES + MAX_UNAUTHORIZED_BODY_BYTES
+export const MAX_FAST_PATH_HEAD_BYTES = 4_096
+const MAX_WHOLE_BYTES = MAX_FAST_PATH_HEAD_BYTES + MAX_UNAUTHORIZED_BODY_BYTES
 
 const HEAD =
   /^(GET|PUT|POST|DELETE) (\/[\w\-.~%!$&'()*+,;=:@/?]*) HTTP\/1\.1\r\n(?:[\w!#$%&'*+\-.^`|~]+: ?(?:[!-~](?:[ -~]*[!-~])?)?\r\n)+\r\n/
@@ -30,7 +30,7 @@ const SLOW_PATH_HEADERS: ReadonlySet<string> = new Set([
   '__proto__',
 ])
 
-export interface WholeRequest {
+export interface FastPathRequest {
   readonly method: string
   readonly target: string
   /** Keyed by lower-case name. */
@@ -45,7 +45,10 @@ export interface WholeRequest {
  * @param maxHeadBytes - longer heads are left to node:http
  * @returns undefined if node:http must parse the request
  */
-export function parseWholeRequest(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): WholeRequest | undefined {
+export function parseFastPathRequest(
+  chunk: Buffer,
+  maxHeadBytes = MAX_FAST_PATH_HEAD_BYTES,
+): FastPathRequest | undefined {
   if (chunk.length > MAX_WHOLE_BYTES) return undefined
   const text = chunk.toString('latin1', 0, Math.min(chunk.length, maxHeadBytes))
   const head = HEAD.exec(text)

@@ -30,7 +30,11 @@ export function requestPermissions(
  *
  * @param among - the set of recovery tokens to accept
  */
-export function recoveryCallOptions({ endpoints }: RouteContext, request: ApiRequest, among?: 'ofFiles'): CallOptions {
+export function callOptionsAcceptingRecoveryToken(
+  { endpoints }: RouteContext,
+  request: ApiRequest,
+  among?: 'ofFiles',
+): CallOptions {
   const { datacenter, token, signal, remoteAddress } = request
   const isHere = datacenter === '' || datacenter === endpoints.datacenter
   if (!isHere || recoveryPermissions(endpoints.acl, token, among) === undefined) return request

@@ -13,7 +13,11 @@ import { agentServiceJson, contentHashOf } from './agent-json.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Responds immediately, or blocks until the hash differs from `?hash=` or the wait times out. */
-export async function waitForHash(context: RouteContext, agent: AgentPort, request: ApiRequest): Promise<ApiResponse> {
+export async function waitForServiceHashChange(
+  context: RouteContext,
+  agent: AgentPort,
+  request: ApiRequest,
+): Promise<ApiResponse> {
   const { MaxQueryTime } = readOptions(request.query)
   const given = request.query.get('hash') ?? ''
   const first = current(agent, request)

@@ -31,7 +31,7 @@ import {
   withAclCheckAroundWait,
 } from './agent-acl.ts'
 import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
-import { waitForHash } from './agent-service-wait.ts'
+import { waitForServiceHashChange } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 
 export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Route[] {
@@ -45,7 +45,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
         GET: withAclCheckAroundWait(
           context,
           needs.serviceRead,
-          call((request) => waitForHash(context, agent, request)),
+          call((request) => waitForServiceHashChange(context, agent, request)),
         ),
       },
     },

@@ -13,7 +13,7 @@ import {
 import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
 import { jsonResponse, TEXT_TYPE } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -84,7 +84,7 @@ function oneEntry(context: RouteContext) {
  * Returns the 404 response for a missing entry, with the text that clients expect. The response's index is the index of
  * the last deletion.
  */
-function missing(text: string): Presented {
+function missing(text: string): ReadResponseContent {
   return { kind: 'bytes', status: 404, headers: TEXT_TYPE, body: Buffer.from(text) }
 }
 

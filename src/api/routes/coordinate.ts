@@ -10,13 +10,13 @@ import {
   QuerySource,
 } from '#codec'
 import { coordinate } from '#endpoints'
-import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
-const UNKNOWN_NODE: Presented = { kind: 'bare', status: 404, meta: false }
+const UNKNOWN_NODE: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 
 export function coordinateRoutes(context: RouteContext): Route[] {
   return [

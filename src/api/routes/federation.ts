@@ -17,14 +17,14 @@ import {
 import { federationState, followPrimary, status } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { recoveryCallOptions } from './agent-acl.ts'
+import { callOptionsAcceptingRecoveryToken } from './agent-acl.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
-const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }
+const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 /**
  * Maximum size of a gateway traffic report, which has about 100 bytes per datacenter. This is enough for a large
  * federation.
@@ -58,7 +58,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
       methods: {
         GET: call(async (request) =>
           jsonResponse(
-            await agent.federationStatus(request.datacenter, recoveryCallOptions(context, request)),
+            await agent.federationStatus(request.datacenter, callOptionsAcceptingRecoveryToken(context, request)),
             request.pretty,
           ),
         ),
@@ -94,7 +94,11 @@ function followHandler(context: RouteContext): Handler {
         ? FollowPrimaryBody.of()
         : decodeBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
     const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
-    const followed = await context.endpoints.call(followPrimary, args, recoveryCallOptions(context, request, 'ofFiles'))
+    const followed = await context.endpoints.call(
+      followPrimary,
+      args,
+      callOptionsAcceptingRecoveryToken(context, request, 'ofFiles'),
+    )
     return jsonResponse(FollowedPrimary.toJson(followed), request.pretty)
   })
 }

@@ -4,7 +4,7 @@
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type Presented, type ReadHeaderOptions } from '../http/read-plan.ts'
+import { asJson, asJsonList, type ReadHeaderOptions, type ReadResponseContent } from '../http/read-plan.ts'
 import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -18,7 +18,7 @@ const RAW_HEADERS = [
   'Content-Security-Policy',
   'sandbox',
 ]
-const NOT_FOUND: Presented = { kind: 'bare', status: 404, meta: true }
+const NOT_FOUND: ReadResponseContent = { kind: 'bare', status: 404, meta: true }
 const KV: ReadHeaderOptions = {}
 /** Prebuilt responses for writes. */
 const TRUE = jsonResponse(true, false)

@@ -6,7 +6,7 @@ import type { QueryMeta, QueryOptions } from '#codec'
 import type { ReadOperation } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { type ReadOptions, readOptions } from '../http/read-options.ts'
-import { type PlanContext, type Presented, type ReadHeaderOptions, readPlan } from '../http/read-plan.ts'
+import { type PlanContext, type ReadHeaderOptions, type ReadResponseContent, readPlan } from '../http/read-plan.ts'
 import type { PlanRequest, ReadHandler } from '../http/route.ts'
 import type { TranslationContext } from '../wan-addresses.ts'
 
@@ -25,7 +25,7 @@ export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
   /** @throws HanseError for invalid parameters */
   readonly args: (request: PlanRequest, target: ReadTarget) => A & QueryOptions & { readonly Datacenter: string }
-  readonly present: (reply: R & QueryMeta, request: PlanRequest) => Presented
+  readonly present: (reply: R & QueryMeta, request: PlanRequest) => ReadResponseContent
   /** Distinguishes routes and parameters that render the same reply differently. */
   readonly format: string | ((request: PlanRequest) => string)
 }

@@ -4,7 +4,7 @@
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
-import { asJsonList, type Presented } from '../http/read-plan.ts'
+import { asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse, textResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -90,7 +90,7 @@ function renewHandler(context: RouteContext): Handler {
   })
 }
 
-const presented = ({ Sessions }: IndexedSessions): Presented => asJsonList(() => Sessions, Session.toJson)
+const presented = ({ Sessions }: IndexedSessions): ReadResponseContent => asJsonList(() => Sessions, Session.toJson)
 
 function infoHandler(context: RouteContext): Handler {
   const args = (request: PlanRequest, how: ReadTarget) => SessionSpecificRequest.of({ ...how, ...both(idOf(request)) })

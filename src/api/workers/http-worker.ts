@@ -11,7 +11,7 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { type Clock, minorGcTrigger } from '#base'
 import { type CacheHandle, type Generations, MAX_WORKER_STALENESS_MS, Pins, requestCacheKey } from '#cache'
 import { PendingConnections } from '#net'
-import { renewTls } from '../http/port-tls.ts'
+import { reloadTlsContext } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
 import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-response.ts'
 import type { MainThreadConnector } from './main-link.ts'
@@ -90,7 +90,7 @@ export class HttpWorker {
 
   renewTls(addresses: readonly SharedAddress[]): void {
     const tls = addresses.find((address) => address.tls !== undefined)?.tls
-    if (tls !== undefined) for (const server of this.#secure) renewTls(server, tls)
+    if (tls !== undefined) for (const server of this.#secure) reloadTlsContext(server, tls)
   }
 
   /** Limits the cache; with 0 every request goes to the main thread. */

@@ -1,7 +1,7 @@
 /**
  * `hanse config explain`: shows a service's discovery chain, with the config entry that causes each step.
  */
-import { visibleText } from '#base'
+import { escapeControlCharacters } from '#base'
 import { type ExplainedChain, explainedChainOf } from '#client'
 import { goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -57,7 +57,7 @@ entry that defines the line's setting. A line without a config entry shows a def
       print(
         format === 'json'
           ? goJson(question.kind.toJson(found), { indent: JSON_INDENT })
-          : visibleText(treeOf(found.Lines)),
+          : escapeControlCharacters(treeOf(found.Lines)),
       )
       return 0
     })

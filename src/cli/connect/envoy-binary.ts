@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process'
 import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { FirstBytes, messageOf, runProgram, systemRandom, uuid } from '#base'
+import { messageOf, runProgram, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
 import { ENVOY_VERSIONS } from '#xds'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -53,7 +53,7 @@ function isOlder(version: string, than: string): boolean {
  * Checks the output of `envoy --version`. Versions newer than the supported ones are accepted. @throws ENVOY_VERSION
  */
 export async function checkEnvoyVersion(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
-  const [stdout, stderr] = [new FirstBytes(VERSION_BYTES), new FirstBytes(VERSION_BYTES)]
+  const [stdout, stderr] = [new TruncatingOutputBuffer(VERSION_BYTES), new TruncatingOutputBuffer(VERSION_BYTES)]
   await runProgram({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]

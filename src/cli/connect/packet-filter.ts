@@ -6,7 +6,7 @@
  */
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { FirstBytes, runProgram } from '#base'
+import { runProgram, TruncatingOutputBuffer } from '#base'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import {
@@ -127,7 +127,7 @@ class PacketFilter {
     const { env, signal, flags } = this.#context
     const namespace = flags.string('netns')
     const inside = namespace === undefined ? [] : ['nsenter', `--net=${namespace}`, '--']
-    const output = new FirstBytes(OUTPUT_BYTES)
+    const output = new TruncatingOutputBuffer(OUTPUT_BYTES)
     const streams = { stdout: output, stderr: output }
     const end = await runProgram({ words: [...inside, ...words], env, input, ...streams, signal, graceMs: GRACE_MS })
     signal.throwIfAborted()

@@ -2,7 +2,7 @@
  * `hanse connect status`: lists the proxies connected to a datacenter's servers, and the xDS updates that Envoy
  * rejected (NACK).
  */
-import { visibleText } from '#base'
+import { escapeControlCharacters } from '#base'
 import { PROXIES } from '#client'
 import { goJson, type ProxiesReply, type ProxyStatus } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -63,7 +63,9 @@ Envoy keeps its previous configuration. The table then shows "refused" instead o
     return withAgent(context, async (agent) => {
       const found = await agent.get('Error listing proxies', PROXIES, { service: flags.string('service') })
       print(
-        format === 'json' ? goJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT }) : visibleText(pretty(found)),
+        format === 'json'
+          ? goJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT })
+          : escapeControlCharacters(pretty(found)),
       )
       const isWhole = (found.Silent ?? []).length === 0
       return isWhole && nackLines(found).length === 0 ? 0 : 1

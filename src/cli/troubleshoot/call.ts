@@ -2,7 +2,7 @@
  * `hanse troubleshoot call`: diagnoses a call between two services hop by hop, and suggests a fix for the first broken
  * hop.
  */
-import { visibleText } from '#base'
+import { escapeControlCharacters } from '#base'
 import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
 import { goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -32,7 +32,7 @@ export function prettyDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string 
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
   // The fix for the first broken hop is already in the heading.
   const rest = Hops.flatMap((hop) => (hop === first && Verdict !== 'works' ? hopLines(hop).slice(0, 1) : hopLines(hop)))
-  return visibleText([...head, '', ...rest].join('\n'))
+  return escapeControlCharacters([...head, '', ...rest].join('\n'))
 }
 
 export const command: Command = {

@@ -1,7 +1,7 @@
 /**
  * `hanse troubleshoot proxy`: checks that an Envoy has the configuration needed to call an upstream.
  */
-import { systemClock, visibleText } from '#base'
+import { escapeControlCharacters, systemClock } from '#base'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envoy-admin.ts'
@@ -85,7 +85,7 @@ export const command: Command = {
     const lines = found.flatMap(({ isGood, text, remedy }) =>
       isGood ? [`✓ ${text}`] : [`! ${text}`, ...(remedy === undefined ? [] : [`  -> ${remedy}`])],
     )
-    context.print(visibleText(['==> Validation', ...lines].join('\n')))
+    context.print(escapeControlCharacters(['==> Validation', ...lines].join('\n')))
     return found.every(({ isGood }) => isGood) ? 0 : 1
   },
 }

@@ -1,7 +1,7 @@
 /**
  * `hanse troubleshoot upstreams`: lists the upstream services in an Envoy's configuration.
  */
-import { visibleText } from '#base'
+import { escapeControlCharacters } from '#base'
 import type { Command } from '../command.ts'
 import { ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
 
@@ -21,7 +21,7 @@ list as -upstream-envoy-id. In transparent proxy mode, pass an IP address from t
       `==> Upstream IPs (transparent proxy only) (${caught.length})`,
       ...caught.map(({ ips, clusters }) => `${ips.join(' ')}  ${clusters.join(' ')}`),
     ]
-    context.print(visibleText(lines.join('\n')))
+    context.print(escapeControlCharacters(lines.join('\n')))
     return 0
   },
 }

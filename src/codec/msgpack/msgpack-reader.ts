@@ -29,7 +29,7 @@ export const MSGPACK_REQUEST_LIMITS: MsgpackLimits = { records: 16_384, values: 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Receives a list record that failed to decode, together with the error. Decoding continues with the next record. */
-export type OnUnreadable = (record: MsgpackValue, error: unknown) => void
+export type OnUndecodableRecord = (record: MsgpackValue, error: unknown) => void
 
 /** Sequential msgpack decoder. On invalid input, every method throws a HanseError with a MSGPACK_ code. */
 export class MsgpackReader {
@@ -39,7 +39,7 @@ export class MsgpackReader {
    * Called for each list record that fails to decode with its schema. The callback receives the record as an untyped
    * value, and decoding then continues. If unset, one bad record fails the whole message.
    */
-  onUnreadable: OnUnreadable | undefined
+  onUnreadable: OnUndecodableRecord | undefined
   readonly #limits: MsgpackLimits
   #records = 0
   #values = 0

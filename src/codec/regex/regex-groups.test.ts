@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { RegexCompileError } from './re2-parse.ts'
-import { compileGroups, MAX_GROUP_TEXT } from './regex-groups.ts'
+import { compileCapturingRegex, MAX_CAPTURING_INPUT_LENGTH } from './regex-groups.ts'
 
-test('compileGroups() returns the whole match and each group, greedy or lazy as the pattern specifies', () => {
+test('compileCapturingRegex() returns the whole match and each group, greedy or lazy as the pattern specifies', () => {
   const cases: [pattern: string, text: string, groups: string[] | undefined][] = [
     ['^geo-db-(.*?)-([^\\-]+?)$', 'geo-db-customer-primary', ['geo-db-customer-primary', 'customer', 'primary']],
     ['(a+)(a*)', 'xaaa', ['aaa', 'aaa', '']],
@@ -19,16 +19,16 @@ test('compileGroups() returns the whole match and each group, greedy or lazy as 
     ['^a$', 'b', undefined],
     ['', 'abc', ['']],
   ]
-  for (const [pattern, text, groups] of cases) assert.deepEqual(compileGroups(pattern)(text), groups, pattern)
+  for (const [pattern, text, groups] of cases) assert.deepEqual(compileCapturingRegex(pattern)(text), groups, pattern)
 })
 
-test('compileGroups() has limits for pattern and text', () => {
-  assert.throws(() => compileGroups('(a{1000}){2}'), RegexCompileError)
-  assert.throws(() => compileGroups('(a'), RegexCompileError)
-  assert.equal(compileGroups('a')('a'.repeat(MAX_GROUP_TEXT + 1)), undefined)
+test('compileCapturingRegex() has limits for pattern and text', () => {
+  assert.throws(() => compileCapturingRegex('(a{1000}){2}'), RegexCompileError)
+  assert.throws(() => compileCapturingRegex('(a'), RegexCompileError)
+  assert.equal(compileCapturingRegex('a')('a'.repeat(MAX_CAPTURING_INPUT_LENGTH + 1)), undefined)
 })
 
-test('compileGroups() fuzz: agrees with the JavaScript engine on random patterns that both support', () => {
+test('compileCapturingRegex() fuzz: agrees with the JavaScript engine on random patterns that both support', () => {
   const random = seededRandom(11)
   const pick = (from: string) => from[random.int(from.length)] ?? ''
   const piece = (depth: number): string => {
@@ -43,7 +43,7 @@ test('compileGroups() fuzz: agrees with the JavaScript engine on random patterns
   for (let round = 0; round < 3000; round++) {
     const source = pattern(0)
     const text = Array.from({ length: random.int(8) }, () => pick('abcd')).join('')
-    const groups = compileGroups(source)(text)
+    const groups = compileCapturingRegex(source)(text)
     const expected = new RegExp(source).exec(text)
     assert.deepEqual(
       groups,

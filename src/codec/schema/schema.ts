@@ -10,7 +10,7 @@
  */
 import { lazy } from '#base'
 import { codecError } from '../errors.ts'
-import { type MsgpackLimits, MsgpackReader, type OnUnreadable } from '../msgpack/msgpack-reader.ts'
+import { type MsgpackLimits, MsgpackReader, type OnUndecodableRecord } from '../msgpack/msgpack-reader.ts'
 import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import {
   checkNestingDepth,
@@ -201,7 +201,12 @@ export function encode<T>(kind: Kind<T>, value: T): Buffer {
  *
  * @param onUnreadable - see MsgpackReader
  */
-export function decode<T>(kind: Kind<T>, encoded: Uint8Array, limits?: MsgpackLimits, onUnreadable?: OnUnreadable): T {
+export function decode<T>(
+  kind: Kind<T>,
+  encoded: Uint8Array,
+  limits?: MsgpackLimits,
+  onUnreadable?: OnUndecodableRecord,
+): T {
   const reader = new MsgpackReader(encoded, 0, limits)
   reader.onUnreadable = onUnreadable
   return kind.read(reader, 0)

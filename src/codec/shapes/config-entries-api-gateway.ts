@@ -4,7 +4,7 @@
 import { checkNestingDepth, type Kind, setKey } from '../schema/kind.ts'
 import { pointer } from '../schema/schema.ts'
 import { ServiceName } from './catalog-replies.ts'
-import { entryTail } from './config-entries-defaults.ts'
+import { commonTrailingEntryFields } from './config-entries-defaults.ts'
 import { JwtRequirement } from './config-entries-intentions.ts'
 import {
   constant,
@@ -56,7 +56,7 @@ export const ApiGateway = record('APIGatewayConfigEntry', {
     }),
   ),
   Status,
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ApiGateway = ReturnType<typeof ApiGateway.of>
 /**
@@ -93,7 +93,7 @@ export const BoundApiGateway = record('BoundAPIGatewayConfigEntry', {
   Listeners: list(
     record('BoundAPIGatewayListener', { Name: text, Routes: list(Reference), Certificates: list(Reference) }),
   ),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type BoundApiGateway = ReturnType<typeof BoundApiGateway.of>
 
@@ -146,7 +146,7 @@ export const HttpRoute = record('HTTPRouteConfigEntry', {
   ),
   Hostnames: list(text),
   Status,
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type HttpRoute = ReturnType<typeof HttpRoute.of>
 /** The `tcp-route` entry: routes a listener's connections to a service. */
@@ -156,7 +156,7 @@ export const TcpRoute = record('TCPRouteConfigEntry', {
   Parents: list(Reference),
   Services: list(record('TCPService', { Name: text })),
   Status,
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type TcpRoute = ReturnType<typeof TcpRoute.of>
 
@@ -166,7 +166,7 @@ export const InlineCertificate = record('InlineCertificateConfigEntry', {
   Name: text,
   Certificate: text,
   PrivateKey: text,
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type InlineCertificate = ReturnType<typeof InlineCertificate.of>
 /** The `file-system-certificate` entry: paths to a certificate and its key on the gateway's host. */
@@ -175,6 +175,6 @@ export const FileSystemCertificate = record('FileSystemCertificateConfigEntry', 
   Name: text,
   Certificate: text,
   PrivateKey: text,
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type FileSystemCertificate = ReturnType<typeof FileSystemCertificate.of>

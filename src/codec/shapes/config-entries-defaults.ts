@@ -21,7 +21,7 @@ import {
   text,
 } from './config-entry-fields.ts'
 
-export const entryTail = {
+export const commonTrailingEntryFields = {
   Meta: omit(map(text)),
   Hash: omit(lenientUint64),
   CreateIndex: lenientIndex,
@@ -82,7 +82,7 @@ export const ProxyDefaults = record('ProxyConfigEntry', {
   EnvoyExtensions: omit(list(EnvoyExtension)),
   FailoverPolicy: omit(pointer(FailoverPolicy)),
   PrioritizeByLocality: omit(pointer(PrioritizeByLocality)),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ProxyDefaults = ReturnType<typeof ProxyDefaults.of>
 
@@ -150,7 +150,7 @@ const serviceDefaults = record('ServiceConfigEntry', {
   BalanceInboundConnections: omit(text),
   RateLimits: omit(pointer(RateLimits)),
   EnvoyExtensions: omit(list(EnvoyExtension)),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 const serviceDefaultsBytes = withLegacyForm(serviceDefaults, {
   // A Consul secondary datacenter does not replicate entries that have this field.
@@ -202,6 +202,6 @@ export const Mesh = record('MeshConfigEntry', {
   ),
   Peering: omit(pointer(record('PeeringMeshConfig', { PeerThroughMeshGateways: lenientBool }))),
   ValidateClusters: omit(lenientBool),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type Mesh = ReturnType<typeof Mesh.of>

@@ -6,7 +6,7 @@
  * here, because decoding drops entries of unknown kinds.
  */
 import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema/schema.ts'
-import { entryTail, PassiveHealthCheck } from './config-entries-defaults.ts'
+import { commonTrailingEntryFields, PassiveHealthCheck } from './config-entries-defaults.ts'
 import { HeaderModifiers } from './config-entries-routing.ts'
 import {
   constant,
@@ -60,7 +60,7 @@ export const IngressGateway = record('IngressGatewayConfigEntry', {
   TLS: GatewayTls,
   Listeners: list(IngressListener),
   Defaults: omit(pointer(record('IngressServiceConfig', limits))),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type IngressGateway = ReturnType<typeof IngressGateway.of>
 
@@ -78,7 +78,7 @@ export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
       DisableAutoHostRewrite: omit(lenientBool),
     }),
   ),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type TerminatingGateway = ReturnType<typeof TerminatingGateway.of>
 
@@ -100,7 +100,7 @@ export const ExportedServices = record('ExportedServicesConfigEntry', {
       }),
     ),
   ),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ExportedServices = ReturnType<typeof ExportedServices.of>
 /** The `sameness-group` entry: partitions and peers in which services with the same name are treated as one service. */
@@ -110,7 +110,7 @@ export const SamenessGroup = record('SamenessGroupConfigEntry', {
   DefaultForFailover: omit(lenientBool),
   IncludeLocal: omit(lenientBool),
   Members: list(record('SamenessGroupMember', { Partition: omit(text), Peer: omit(text) })),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type SamenessGroup = ReturnType<typeof SamenessGroup.of>
 
@@ -187,6 +187,6 @@ export const JwtProvider = record('JWTProviderConfigEntry', {
   ),
   ClockSkewSeconds: omit(lenientInt),
   CacheConfig: omit(pointer(record('JWTCacheConfig', { Size: omit(lenientInt) }))),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type JwtProvider = ReturnType<typeof JwtProvider.of>

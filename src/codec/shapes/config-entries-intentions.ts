@@ -18,7 +18,7 @@ import {
   wireOmitEmpty,
 } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
-import { entryTail } from './config-entries-defaults.ts'
+import { commonTrailingEntryFields } from './config-entries-defaults.ts'
 import { constant, lenientBool, lenientInt, lenientTime, list, map, omit, record, text } from './config-entry-fields.ts'
 
 const JwtClaim = record('IntentionJWTClaimVerification', { Path: omit(list(text)), Value: omit(text) })
@@ -92,7 +92,7 @@ const entry = record('ServiceIntentionsConfigEntry', {
   Name: text,
   Sources: list(pointer(SourceIntention)),
   JWT: omit(pointer(JwtRequirement)),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 const entryBytes = withLegacyForm(entry, {
   field: 'Sources',

@@ -2,7 +2,7 @@
  * Config entry schemas for traffic management: service-router, service-splitter and service-resolver.
  */
 import { pointer } from '../schema/schema.ts'
-import { entryTail, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
+import { commonTrailingEntryFields, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
 import {
   constant,
   duration,
@@ -81,7 +81,7 @@ export const ServiceRouter = record('ServiceRouterConfigEntry', {
   Kind: constant('service-router'),
   Name: text,
   Routes: list(ServiceRoute),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ServiceRouter = ReturnType<typeof ServiceRouter.of>
 
@@ -101,7 +101,7 @@ export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
   Kind: constant('service-splitter'),
   Name: text,
   Splits: list(ServiceSplit),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ServiceSplitter = ReturnType<typeof ServiceSplitter.of>
 
@@ -173,6 +173,6 @@ export const ServiceResolver = record('ServiceResolverConfigEntry', {
   Failover: omit(map(ResolverFailover)),
   PrioritizeByLocality: omit(pointer(PrioritizeByLocality)),
   LoadBalancer: omit(pointer(LoadBalancer)),
-  ...entryTail,
+  ...commonTrailingEntryFields,
 })
 export type ServiceResolver = ReturnType<typeof ServiceResolver.of>

@@ -51,7 +51,7 @@ export function storedObjects(tx: ReadTx): StoredObjects {
  * `federation follow-primary` copies this datacenter's policies and roles to the new primary, and the first replication
  * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
  */
-export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
+export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
   const stored = storedObjects(tx)
   const followed = datacenter === primaryDatacenter ? undefined : tx.followedPrimary()
   if (followed?.Offered !== '' || followed.Copies === null) return stored

@@ -21,7 +21,7 @@ import { type Clock, networkOf } from '#base'
 import { type ACLAuthMethod, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
-import { objectsForToken, requireLocalTokens } from './common.ts'
+import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
 
 /** Limits on running and queued logins per auth method. */
 export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
@@ -70,7 +70,7 @@ export const login = writeOperation({
     const { value } = await state.write((tx) => {
       // The auth method may have been changed or deleted during the call to its provider.
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
-      const stored = objectsForToken(tx, context)
+      const stored = aclLookupsForTokenWrite(tx, context)
       const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
       // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.

@@ -4,7 +4,7 @@
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
-import { aclError, checkLookupId, currentLinks, prepareRole } from '#acl'
+import { aclError, checkLookupId, linksWithCurrentNames, prepareRole } from '#acl'
 import {
   ACLRole,
   ACLRoleBatchGetRequest,
@@ -23,7 +23,7 @@ import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjec
 
 /** Returns the role with the current names of its policies. */
 function withCurrentLinks(tx: ReadTx, role: ACLRole): ACLRole {
-  return { ...role, Policies: currentLinks(role.Policies, (id) => tx.aclPolicies.get(id)) }
+  return { ...role, Policies: linksWithCurrentNames(role.Policies, (id) => tx.aclPolicies.get(id)) }
 }
 
 /** Reads a role by ID or name. `Role` is null if it does not exist. */

@@ -10,10 +10,10 @@ import {
   aclError,
   checkLookupId,
   checkTokenDelete,
-  currentLinks,
   EXPIRATION_BOUNDS,
   HIDDEN_SECRET,
   isExpired,
+  linksWithCurrentNames,
   prepareChangedToken,
   prepareClone,
   prepareNewToken,
@@ -39,7 +39,7 @@ import { type CallContext, readOperation, writeOperation } from '../operation.ts
 import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
 import {
-  objectsForToken,
+  aclLookupsForTokenWrite,
   requireAclRead,
   requireAclWrite,
   storedAuthMethodName,
@@ -52,8 +52,8 @@ const BY_SECRET = 'secret'
 function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
   return {
     ...token,
-    Policies: currentLinks(token.Policies, (id) => tx.aclPolicies.get(id)),
-    Roles: currentLinks(token.Roles, (id) => tx.aclRoles.get(id)),
+    Policies: linksWithCurrentNames(token.Policies, (id) => tx.aclPolicies.get(id)),
+    Roles: linksWithCurrentNames(token.Roles, (id) => tx.aclRoles.get(id)),
   }
 }
 
@@ -190,7 +190,7 @@ export const tokenSet = writeOperation({
     write(context, (tx) => {
       const { AccessorID, ModifyIndex } = given
       if (CAS) checkCasIndex(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
-      const dependencies = { ...tokenDependencies(context), stored: objectsForToken(tx, context) }
+      const dependencies = { ...tokenDependencies(context), stored: aclLookupsForTokenWrite(tx, context) }
       return Create || given.AccessorID === ''
         ? prepareNewToken(given, dependencies)
         : prepareChangedToken(given, dependencies)
@@ -210,7 +210,10 @@ export const tokenClone = writeOperation({
     write(context, (tx) => {
       const source = tx.aclTokens.get(AccessorID)
       if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      return prepareClone(source, Description, { ...tokenDependencies(context), stored: objectsForToken(tx, context) })
+      return prepareClone(source, Description, {
+        ...tokenDependencies(context),
+        stored: aclLookupsForTokenWrite(tx, context),
+      })
     }),
 })
 

@@ -15,7 +15,7 @@ import {
   ServiceInfo,
   ServiceSpecificRequest,
 } from '#codec'
-import { byPrecedence, callableBy, matchIntentions } from '#mesh'
+import { allowedDestinationPredicate, byPrecedence, matchIntentions } from '#mesh'
 import type { ReadTx } from '#state'
 import { canReadInstance, requireServiceRead, visibleInstances } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
@@ -119,7 +119,12 @@ export const intentionUpstreamsDestination = readOperation({
   scope: 'datacenter',
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
+    const isCallable = allowedDestinationPredicate(entrySource(tx), {
+      source,
+      datacenter,
+      defaultAllow,
+      allowsRequests: true,
+    })
     const callable = destinations(tx).filter(isCallable)
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },

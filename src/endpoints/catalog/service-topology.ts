@@ -14,7 +14,7 @@ import {
   ServiceSpecificRequest,
   ServiceTopology,
 } from '#codec'
-import { callableBy, checkIntention, serviceProtocol } from '#mesh'
+import { allowedDestinationPredicate, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { canReadCheckedInstance, catalogReadCoverage, requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
@@ -104,7 +104,12 @@ export const intentionUpstreams = readOperation({
   check: requireName,
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
+    const isCallable = allowedDestinationPredicate(entrySource(tx), {
+      source,
+      datacenter,
+      defaultAllow,
+      allowsRequests: true,
+    })
     const inMesh = tx.services.all().filter(({ service: { Kind, Connect } }) => Kind === SIDECAR_KIND || Connect.Native)
     const callable = distinct(inMesh.map(({ service }) => logicalServiceName(service))).filter(isCallable)
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })

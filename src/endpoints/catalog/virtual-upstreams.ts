@@ -4,7 +4,7 @@
  */
 import { foldCase } from '#base'
 import { IndexedVirtualUpstreams, ServiceSpecificRequest, VirtualUpstream } from '#codec'
-import { callableBy, parseUpstreamId } from '#mesh'
+import { allowedDestinationPredicate, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
@@ -28,7 +28,12 @@ export const virtualUpstreams = readOperation({
   scope: 'here',
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
+    const isCallable = allowedDestinationPredicate(entrySource(tx), {
+      source,
+      datacenter,
+      defaultAllow,
+      allowsRequests: true,
+    })
     const settings = upstreamSettingsLookup(tx)
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const { service: Service, port: Port, datacenter: Datacenter } = parseUpstreamId(id, datacenter)

@@ -20,8 +20,8 @@ import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
 import { fetchMigratedAclObjects, prepareMigratedAclRefresh, relinkToMigratedAclObjects } from './kept-copies.ts'
 import { hasMigratedAclObjects, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
-import { createLosesDenyRuleTest } from './lost-denials.ts'
-import { createPrimaryRpcClient, migrateOwnData } from './migrate-own-data.ts'
+import { createDenyRuleLossDetector } from './lost-denials.ts'
+import { createPrimaryRpcClient, migrateLocalDataToPrimary } from './migrate-own-data.ts'
 import { ownData } from './own-data.ts'
 
 /** Maximum tokens listed in one log line. */
@@ -77,7 +77,7 @@ export const followPrimary = writeOperation({
     if (needsPrimary) await requireOffered()
     if (Keep) {
       await note(null)
-      const kept = await migrateOwnData(context, state.read(ownData).value, primaryToken).catch(refused)
+      const kept = await migrateLocalDataToPrimary(context, state.read(ownData).value, primaryToken).catch(refused)
       copies = kept.copies
       await note(copies)
       // Report conflicts only after everything else has been copied to the primary. The error advises repeating the
@@ -97,7 +97,7 @@ export const followPrimary = writeOperation({
     const { decided, deleted } = await relinkToMigratedAclObjects(state, {
       datacenter: context.datacenter,
       copies,
-      losesDenial: createLosesDenyRuleTest(
+      losesDenial: createDenyRuleLossDetector(
         context,
         new Map(Object.entries({ ...copies.Policies, ...copies.Roles })),
         there,

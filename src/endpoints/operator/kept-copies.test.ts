@@ -9,7 +9,7 @@ import { State } from '#state'
 import { openMemory } from '#store'
 import { federation } from '../testing/datacenters-fixture.ts'
 import { relinkToMigratedAclObjects } from './kept-copies.ts'
-import { createLosesDenyRuleTest } from './lost-denials.ts'
+import { createDenyRuleLossDetector } from './lost-denials.ts'
 
 const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')
 const TOKENS = 20
@@ -39,7 +39,7 @@ test('tokens are linked to more policies than one transaction can read', async (
     const { deleted } = await relinkToMigratedAclObjects(state, {
       datacenter: 'dc1',
       copies,
-      losesDenial: createLosesDenyRuleTest(
+      losesDenial: createDenyRuleLossDetector(
         { acl, datacenter: 'dc1' },
         new Map(Object.entries(copies.Policies ?? {})),
         there,

@@ -14,7 +14,7 @@ import type { CallState } from '../acl-preconditions.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import { hasMigratedAclObjects } from './known-primary.ts'
-import { type PrimaryAclObjects, relinkedToCopies } from './lost-denials.ts'
+import { type PrimaryAclObjects, withLinksToPrimaryObjects } from './lost-denials.ts'
 import { createPrimaryRpcClient } from './migrate-own-data.ts'
 
 /** Tokens relinked per transaction. The batch is small because token descriptions can be long. */
@@ -178,8 +178,8 @@ export async function relinkToMigratedAclObjects<T extends object>(
   const isOld = ({ Policies }: Pick<ACLToken, 'Policies'>) => Policies?.some(({ ID }) => policies.has(ID)) === true
   const linked = (token: ACLToken) => ({
     ...token,
-    Policies: relinkedToCopies(token.Policies, policies),
-    Roles: relinkedToCopies(token.Roles, roles),
+    Policies: withLinksToPrimaryObjects(token.Policies, policies),
+    Roles: withLinksToPrimaryObjects(token.Roles, roles),
   })
   const old = (tx: ReadTx) =>
     tx.aclTokens

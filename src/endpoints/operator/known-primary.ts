@@ -13,7 +13,7 @@
 import { isRootCertificate } from '#ca'
 import { type CopiedAclIds, type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
 import type { ReadTx } from '#state'
-import { ownData, summarizeOwnData } from './own-data.ts'
+import { ownData, summarizeLocallyCreatedData } from './own-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
 function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
@@ -125,7 +125,7 @@ export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryR
  * local data were replicated from some primary.
  */
 export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string): string {
-  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeOwnData(ownData(tx))
+  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(ownData(tx))
 }
 
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {

@@ -22,7 +22,7 @@ export interface PrimaryAclObjects {
 }
 
 /** Replaces each link to a migrated policy or role with a link to that object's copy from the primary. */
-export function relinkedToCopies(
+export function withLinksToPrimaryObjects(
   links: ACLToken['Policies'],
   copies: ReadonlyMap<string, string>,
 ): ACLToken['Policies'] {
@@ -36,7 +36,7 @@ export function relinkedToCopies(
  * @param primaryObjects - the primary's version of every policy and role that tokens link to. Undefined if the
  *   primary's objects cannot be read; any of the linked policies and roles may then exist in the primary.
  */
-export function createLosesDenyRuleTest(
+export function createDenyRuleLossDetector(
   { acl, datacenter }: Pick<CallContext, 'acl' | 'datacenter'>,
   copies: ReadonlyMap<string, string>,
   primaryObjects: PrimaryAclObjects | undefined,
@@ -66,8 +66,8 @@ export function createLosesDenyRuleTest(
     }
     const linked = {
       ...token,
-      Policies: relinkedToCopies(token.Policies, copies),
-      Roles: relinkedToCopies(token.Roles, copies),
+      Policies: withLinksToPrimaryObjects(token.Policies, copies),
+      Roles: withLinksToPrimaryObjects(token.Roles, copies),
     }
     const after = rulesOf(token, inPrimary)
     const isLost = (kept: ReadonlySet<string>) => {

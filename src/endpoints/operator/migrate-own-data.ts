@@ -41,7 +41,7 @@ import { tokenBatchRead, tokenList, tokenSet } from '../acl/tokens.ts'
 import { apply, get } from '../config/config-entry.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext, WireCall } from '../operation.ts'
-import type { OwnData } from './own-data.ts'
+import type { LocallyCreatedData } from './own-data.ts'
 import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './primary-copy.ts'
 
 const RPC_TIMEOUT_MS = 10_000
@@ -72,7 +72,11 @@ export interface MigrationResult {
  *
  * @throws if the primary rejects the whole request; some objects may have been written by then
  */
-export async function migrateOwnData(context: CallContext, own: OwnData, Token: string): Promise<MigrationResult> {
+export async function migrateLocalDataToPrimary(
+  context: CallContext,
+  own: LocallyCreatedData,
+  Token: string,
+): Promise<MigrationResult> {
   const { datacenter } = context
   const callPrimary = createPrimaryRpcClient(context, Token)
   const conflicts = await migrateEntries(callPrimary, own.entries)
@@ -254,7 +258,7 @@ function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
  * Returns a datacenter-scoped equivalent of each built-in policy that the roles and tokens link to. The built-in
  * policies themselves apply in every datacenter.
  */
-function scopedBuiltinPolicies({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
+function scopedBuiltinPolicies({ roles, tokens }: LocallyCreatedData, datacenter: string): readonly ACLPolicy[] {
   const linked = new Set([...roles, ...tokens].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
   return builtinPolicies
     .filter(({ ID }) => linked.has(ID))

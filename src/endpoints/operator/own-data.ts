@@ -7,7 +7,7 @@ import type { ACLPolicy, ACLRole, ACLToken, ConfigEntry } from '#codec'
 import type { ReadTx } from '#state'
 
 /** The locally created config entries and ACL objects that replication from a primary would replace. */
-export interface OwnData {
+export interface LocallyCreatedData {
   readonly entries: readonly ConfigEntry[]
   readonly policies: readonly ACLPolicy[]
   readonly roles: readonly ACLRole[]
@@ -31,7 +31,7 @@ const EXCLUDED_KINDS: ReadonlySet<string> = new Set(['exported-services', 'bound
  * Reads the config entries and ACL objects that replication would replace: those that are neither built in nor
  * local-only.
  */
-export function ownData(tx: ReadTx): OwnData {
+export function ownData(tx: ReadTx): LocallyCreatedData {
   return {
     entries: tx.configEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
     policies: tx.aclPolicies.all().filter(({ ID }) => builtinPolicyById(ID) === undefined),
@@ -43,7 +43,7 @@ export function ownData(tx: ReadTx): OwnData {
 /**
  * Summarizes the locally created objects, for example "2 services with intentions, 1 policy". Empty if there are none.
  */
-export function summarizeOwnData({ entries, policies, roles, tokens }: OwnData): string {
+export function summarizeLocallyCreatedData({ entries, policies, roles, tokens }: LocallyCreatedData): string {
   const intentions = entries.filter(({ Kind }) => Kind === 'service-intentions').length
   const count = (amount: number, one: string, many: string) =>
     amount === 0 ? [] : [`${amount} ${amount === 1 ? one : many}`]

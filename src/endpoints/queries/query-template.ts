@@ -4,7 +4,7 @@
  *
  * Source: the public reference of /v1/query, "Prepared Query Templates".
  */
-import { compileGroups, type Json, type PreparedQuery, RegexCompileError, ServiceQuery } from '#codec'
+import { compileCapturingRegex, type Json, type PreparedQuery, RegexCompileError, ServiceQuery } from '#codec'
 import { endpointError } from '../errors.ts'
 
 export const TEMPLATE_TYPE = 'name_prefix_match'
@@ -56,15 +56,15 @@ export function renderTemplate(query: PreparedQuery, name: string): PreparedQuer
 }
 
 /** Cache of recently compiled patterns, because the same templates are executed repeatedly. */
-const compiled = new Map<string, ReturnType<typeof compileGroups>>()
+const compiled = new Map<string, ReturnType<typeof compileCapturingRegex>>()
 const MAX_COMPILED = 64
 
 /** @throws HanseError INVALID_REQUEST */
-function groupsOf(pattern: string): ReturnType<typeof compileGroups> {
+function groupsOf(pattern: string): ReturnType<typeof compileCapturingRegex> {
   const known = compiled.get(pattern)
   if (known) return known
   try {
-    const made = compileGroups(pattern)
+    const made = compileCapturingRegex(pattern)
     const oldest = compiled.keys().next().value
     if (compiled.size >= MAX_COMPILED && oldest !== undefined) compiled.delete(oldest)
     compiled.set(pattern, made)

@@ -30,7 +30,7 @@ export interface LocatorOptions {
 export const MAX_PUSHED_GATEWAYS = 64
 
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */
-export const FAILURES_BEFORE_DIRECT = 3
+export const FAILURES_BEFORE_DIRECT_DIAL = 3
 
 function taggedAddress(entry: CheckServiceNode, tag: 'lan' | 'wan'): { host: string; port: number } | undefined {
   const service = entry.Service
@@ -113,7 +113,7 @@ export class GatewayLocator {
   }
 
   get dialsThroughLocal(): boolean {
-    return this.#failures < FAILURES_BEFORE_DIRECT
+    return this.#failures < FAILURES_BEFORE_DIRECT_DIAL
   }
 
   /** The LAN addresses of the local gateways. */

@@ -13,7 +13,7 @@ import type { RouteOutcome } from './gateway-order.ts'
  */
 export const CIRCUIT_OPEN_MS = 5_000
 /** Maximum number of datacenters or gateways tracked; the oldest record is evicted. */
-export const MAX_RECORDS = 4_096
+export const MAX_REACHABILITY_RECORDS = 4_096
 /** How long a gateway that failed to reach a datacenter is deprioritized. */
 export const GATEWAY_FAILURE_TTL_MS = 60_000
 
@@ -41,7 +41,7 @@ export interface GatewayOutcome {
 function remember<T>(map: Map<string, T>, key: string, value: T): void {
   map.delete(key)
   map.set(key, value)
-  const oldest = map.size > MAX_RECORDS ? map.keys().next() : undefined
+  const oldest = map.size > MAX_REACHABILITY_RECORDS ? map.keys().next() : undefined
   if (oldest && !oldest.done) map.delete(oldest.value)
 }
 

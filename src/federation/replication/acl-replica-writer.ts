@@ -260,9 +260,10 @@ export class AclReplicaWriter {
     const putPolicies = (some: readonly ACLPolicyListStub[]) =>
       toReplicaChanges(
         some.flatMap(({ ID }) => rulesById.get(ID) ?? []),
-        (tx, policy) => tx.putAclPolicy(asReplica(policy)),
+        (tx, policy) => tx.putAclPolicy(withoutPrimaryIndexes(policy)),
       )
-    const putRoles = (some: readonly ACLRole[]) => toReplicaChanges(some, (tx, role) => tx.putAclRole(asReplica(role)))
+    const putRoles = (some: readonly ACLRole[]) =>
+      toReplicaChanges(some, (tx, role) => tx.putAclRole(withoutPrimaryIndexes(role)))
     const putTokens = (some: readonly ListedToken[]) =>
       this.#putTokens(
         some.flatMap(({ AccessorID }) => secretsById.get(AccessorID) ?? []),
@@ -350,7 +351,7 @@ export class AclReplicaWriter {
     const taken = this.#dependencies.state.read((tx) => tokens.filter((token) => isTaken(tx, token))).value
     for (const token of taken) round.onUnreadable(token, federationError('ACCESSOR_TAKEN_HERE', {}))
     return toReplicaChanges(tokens, (tx, token) => {
-      if (!isTaken(tx, token)) tx.putAclToken(asReplica(token))
+      if (!isTaken(tx, token)) tx.putAclToken(withoutPrimaryIndexes(token))
     })
   }
 
@@ -409,6 +410,6 @@ function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
 }
 
 /** Returns a record without the primary's indexes, because the local commit sets them. */
-export function asReplica<T extends object>(record: T): T {
+export function withoutPrimaryIndexes<T extends object>(record: T): T {
   return { ...record, CreateIndex: 0, ModifyIndex: 0 }
 }

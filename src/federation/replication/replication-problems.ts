@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { ownData, summarizeOwnData, wasReplicated } from '#endpoints'
+import { ownData, summarizeLocallyCreatedData, wasReplicated } from '#endpoints'
 import type { State } from '#state'
 import {
   type DiagnosisContext,
@@ -93,7 +93,11 @@ export class ReplicationProblems {
   /** Explains that replication is paused until an operator accepts the primary. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
     if (wasReplicated(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
-    return diagnoseLocalData(stranger, summarizeOwnData(this.#dependencies.state.read(ownData).value), this.#options)
+    return diagnoseLocalData(
+      stranger,
+      summarizeLocallyCreatedData(this.#dependencies.state.read(ownData).value),
+      this.#options,
+    )
   }
 
   /** Maps each failing type to its last error. */

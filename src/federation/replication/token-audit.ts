@@ -20,12 +20,12 @@ import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import {
   type AclReplicaWriter,
-  asReplica,
   MAX_ATOMIC_OBJECTS,
   samePolicy,
   sameRole,
   sameToken,
   storedGlobalTokens,
+  withoutPrimaryIndexes,
 } from './acl-replica-writer.ts'
 import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
@@ -247,10 +247,10 @@ export class TokenAudit {
         .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, sameToken)),
     })).value
     const updates = [
-      ...toReplicaChanges(policies, (tx, policy) => tx.putAclPolicy(asReplica(policy))),
-      ...toReplicaChanges(roles, (tx, role) => tx.putAclRole(asReplica(role))),
+      ...toReplicaChanges(policies, (tx, policy) => tx.putAclPolicy(withoutPrimaryIndexes(policy))),
+      ...toReplicaChanges(roles, (tx, role) => tx.putAclRole(withoutPrimaryIndexes(role))),
       ...toReplicaChanges(tokens, (tx, token) => {
-        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(asReplica(token))
+        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(withoutPrimaryIndexes(token))
       }),
     ].sort((one, other) => one.record.ModifyIndex - other.record.ModifyIndex)
     updates.push(...toReplicaChanges(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))

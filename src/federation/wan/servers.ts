@@ -194,6 +194,6 @@ export function datacentersWithoutServers(
 /**
  * Whether a gossip event involves a server. Most events do not, since a datacenter may have thousands of client agents.
  */
-export function concernsServers(event: GossipEvent): event is MemberEvent {
+export function isServerMemberEvent(event: GossipEvent): event is MemberEvent {
   return 'members' in event && event.members.some((member) => asServer(member) !== undefined)
 }

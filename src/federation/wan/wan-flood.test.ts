@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
 import type { GossipEvent, Member } from '#gossip'
 import { serverTags } from './servers.ts'
-import { missingInWan, WanFlood } from './wan-flood.ts'
+import { serversMissingFromWan, WanFlood } from './wan-flood.ts'
 
 const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
 
@@ -45,7 +45,7 @@ function serverTagsWithoutWan(): Record<string, string> {
 for (const [what, lan, wan, missing] of cases) {
   test(`flooding the WAN pool joins ${what}`, () => {
     const members = wan.map((name) => ({ name, status: 'alive' }) as const)
-    assert.deepEqual(missingInWan('dc1', 's1', lan, members), missing)
+    assert.deepEqual(serversMissingFromWan('dc1', 's1', lan, members), missing)
   })
 }
 

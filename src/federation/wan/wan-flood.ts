@@ -10,7 +10,7 @@
  */
 import { type Clock, formatHostPort, type Logger, messageOf, type Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
-import { asServer, concernsServers } from './servers.ts'
+import { asServer, isServerMemberEvent } from './servers.ts'
 
 /** Debounce, so that servers that start together are handled in one pass. */
 const DEBOUNCE_MS = 200
@@ -40,7 +40,7 @@ function siblings(datacenter: string, self: string, lan: readonly Member[]): { n
 }
 
 /** Returns the join addresses of local servers that are missing from the WAN pool. */
-export function missingInWan(
+export function serversMissingFromWan(
   datacenter: string,
   self: string,
   lan: readonly Member[],
@@ -69,7 +69,7 @@ export class WanFlood {
   start(): void {
     this.#cancel = this.#dependencies.lan.on((event) => {
       const isNews = event.type === 'member-join' || event.type === 'member-update'
-      if (isNews && concernsServers(event)) this.#schedule(DEBOUNCE_MS)
+      if (isNews && isServerMemberEvent(event)) this.#schedule(DEBOUNCE_MS)
     })
     this.#schedule(DEBOUNCE_MS)
   }
@@ -87,7 +87,7 @@ export class WanFlood {
 
   async #flood(): Promise<void> {
     const { lan, wan, log } = this.#dependencies
-    const missing = missingInWan(this.#datacenter, lan.localName, lan.members(), wan.members()).slice(
+    const missing = serversMissingFromWan(this.#datacenter, lan.localName, lan.members(), wan.members()).slice(
       0,
       MAX_JOINS_PER_PASS,
     )

@@ -4,7 +4,7 @@
  */
 import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, untilAborted } from '#base'
 import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
-import { externalWait } from './progress.ts'
+import { awaitWithoutStuckTimer } from './progress.ts'
 
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
@@ -45,7 +45,7 @@ export class Informer<T extends KubeObject> {
    * first.
    */
   get ready(): Promise<void> {
-    return externalWait(this.#ready)
+    return awaitWithoutStuckTimer(this.#ready)
   }
 
   get all(): readonly T[] {

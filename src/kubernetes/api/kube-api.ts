@@ -12,7 +12,7 @@ import { Agent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { createInterface } from 'node:readline'
 import { messageOf } from '#base'
 import { kubernetesError } from '../errors.ts'
-import { externalWait } from './progress.ts'
+import { awaitWithoutStuckTimer } from './progress.ts'
 
 /** Identifies a resource type by group, version and the names used in API paths. */
 export interface Resource {
@@ -273,9 +273,9 @@ export class KubeApi {
     { body, contentType = 'application/json' }: { readonly body?: object; readonly contentType?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const sent = body === undefined ? undefined : JSON.stringify(body)
-    const response = await externalWait(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
+    const response = await awaitWithoutStuckTimer(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
     try {
-      return { status: response.statusCode ?? 0, text: await externalWait(textOf(response)) }
+      return { status: response.statusCode ?? 0, text: await awaitWithoutStuckTimer(textOf(response)) }
     } catch (error) {
       throw kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)
     }

@@ -11,7 +11,7 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { hasOwnKeys, primaryValues, secondaryValues } from './federation-values.ts'
+import { hasOwnCaOrGossipKey, primaryValues, secondaryValues } from './federation-values.ts'
 import { clusterFindings, helmValuesInput, renderedChart } from './preflight.ts'
 import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
@@ -79,7 +79,7 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print(
     `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
   )
-  if (hasOwnKeys(present))
+  if (hasOwnCaOrGossipKey(present))
     print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
   const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
   const secondarySettings = await install(secondary, options, values, dependencies)

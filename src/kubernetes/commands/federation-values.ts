@@ -72,7 +72,7 @@ export function primaryValues(present: Values | undefined, datacenter: string): 
  * Whether a Helm release has its own CA or gossip key. To become a secondary, the release must replace its CA and
  * gossip key with the primary's.
  */
-export function hasOwnKeys(present: Values | undefined): boolean {
+export function hasOwnCaOrGossipKey(present: Values | undefined): boolean {
   const hasKeys =
     isOn(present, 'global.tls.enabled') ||
     isOn(present, 'global.gossipEncryption.autoGenerate') ||

@@ -21,7 +21,7 @@ import { type ControllerSettings, isSecondary, parseConfigMapSettings } from '..
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
-import { upgradeEffects, upgradeLosses } from './upgrade-effects.ts'
+import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
 export interface PreflightOptions {
@@ -268,7 +268,7 @@ async function checkUpgrade(
     restarts,
   )
   const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current values'
-  const losses = upgradeLosses(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
+  const losses = protectionsLostByUpgrade(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
 

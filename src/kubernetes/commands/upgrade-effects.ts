@@ -44,7 +44,7 @@ export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls
  * Lists what a Helm upgrade would lose, such as TLS, ACLs or gossip encryption. The usual cause is an omitted Helm
  * value.
  */
-export function upgradeLosses(before: ProtectionSettings, after: ProtectionSettings): readonly string[] {
+export function protectionsLostByUpgrade(before: ProtectionSettings, after: ProtectionSettings): readonly string[] {
   const encrypts = ({ gossip }: ProtectionSettings) => gossip.autoGenerate || gossip.key.secretName !== ''
   const losses: string[] = []
   if (before.acls.manage && !after.acls.manage) losses.push('disables ACLs (global.acls.manageSystemACLs)')

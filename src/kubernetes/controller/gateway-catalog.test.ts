@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { instancesOf } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import type { Pod, Service } from '../api/resources.ts'
-import { edgeInstances, gatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
+import { edgeGatewayInstances, gatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
 
 const pod = (name: string, ready: boolean, more: Partial<Pod['metadata']> = {}): Pod => ({
   metadata: { name, ...more },
@@ -72,10 +72,10 @@ test('gatewayInstances() skips pods without an IP, and keeps a terminating pod r
   assert.equal(last?.ready, true)
 })
 
-test("edgeInstances() uses an ingress gateway's first port, and its Service's external address once that is known", () => {
+test("edgeGatewayInstances() uses an ingress gateway's first port, and its Service's external address once that is known", () => {
   const gateway = { kind: 'ingress-gateway', name: 'ingress-gateway', ports: [8080, 8443] }
   const balanced = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.7' }] } } })
-  const placesOf = (found: Service | undefined) => edgeInstances(gateway, [pod('a', true)], found)
+  const placesOf = (found: Service | undefined) => edgeGatewayInstances(gateway, [pod('a', true)], found)
   const lan = { host: '10.1.0.5', port: 8080 }
   const places = [balanced, service('LoadBalancer'), undefined].map((each) => placesOf(each)[0])
   assert.deepEqual(
@@ -96,7 +96,7 @@ test("a service that takes a gateway's name does not block the registration of i
     reconcileGatewayInstances(
       client,
       { kind, name },
-      edgeInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),
+      edgeGatewayInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),
     )
   const idsOf = async (name: string) => (await client.get(instancesOf(name))).map(({ ServiceID }) => ServiceID).sort()
 

@@ -54,7 +54,7 @@ export function gatewayInstances(
  *
  * @param service - an ingress gateway's Service; the pod address is used until the Service has an external address
  */
-export function edgeInstances(
+export function edgeGatewayInstances(
   { ports }: EdgeGateway,
   pods: readonly Pod[],
   service: Service | undefined,

@@ -12,7 +12,7 @@ import { ApiGateways } from './api-gateways.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
 import {
   deregisterObsoleteGateways,
-  edgeInstances,
+  edgeGatewayInstances,
   type GatewayInstance,
   gatewayInstances,
   reconcileGatewayInstances,
@@ -123,7 +123,7 @@ export class GatewayTasks {
       const problems: unknown[] = []
       for (const gateway of this.edgeGateways) {
         const own = pods.all.filter(({ metadata }) => metadata.labels?.['gateway'] === gateway.name)
-        const instances = edgeInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
+        const instances = edgeGatewayInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
         // A failure for one gateway must not block the others.
         await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances).catch((error: unknown) =>
           problems.push(error),

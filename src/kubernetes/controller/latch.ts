@@ -3,7 +3,7 @@
  * term ends.
  */
 import { untilAborted } from '#base'
-import { externalWait } from '../api/progress.ts'
+import { awaitWithoutStuckTimer } from '../api/progress.ts'
 
 export class Latch {
   readonly #opened = Promise.withResolvers<void>()
@@ -19,7 +19,7 @@ export class Latch {
    * because the liveness probe already covers the reconciler that opens the latch.
    */
   get promise(): Promise<void> {
-    return externalWait(this.#promise)
+    return awaitWithoutStuckTimer(this.#promise)
   }
 
   resolve(): void {

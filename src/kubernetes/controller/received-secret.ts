@@ -7,7 +7,7 @@ import { createCertificate } from '#codec'
 import { type FederationSecret, findFederationSecretProblems, parseFederationSecret } from '#federation'
 import { dialTls, netError } from '#net'
 import { secretNames } from '../api/object-names.ts'
-import { externalWait } from '../api/progress.ts'
+import { awaitWithoutStuckTimer } from '../api/progress.ts'
 import type { Secret } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
@@ -168,7 +168,7 @@ export async function probePrimary(
       timeoutMs: DIAL_TIMEOUT_MS,
     }
     try {
-      const socket = await externalWait(dialTls({ ...dial, clock, signal }))
+      const socket = await awaitWithoutStuckTimer(dialTls({ ...dial, clock, signal }))
       socket.destroy()
       return { is: 'right' }
     } catch (error) {

@@ -12,8 +12,8 @@ import {
 } from '#client'
 import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
 import type { SecretNames } from '../api/object-names.ts'
-import { externalWait } from '../api/progress.ts'
-import type { ServersForPods } from '../injection/injected-pod.ts'
+import { awaitWithoutStuckTimer } from '../api/progress.ts'
+import type { PodServerConnection } from '../injection/injected-pod.ts'
 import { APPLICATION_AUTH_METHOD, COMPONENT_AUTH_METHOD, globalAuthMethodName } from './acl-objects.ts'
 import type { Secrets } from './secrets.ts'
 import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
@@ -29,7 +29,7 @@ export function serversForPods(
   { name, namespace, tls, servers, acls }: ControllerSettings,
   names: SecretNames,
   secrets: Secrets,
-): ServersForPods {
+): PodServerConnection {
   const host = `${tls.enabled ? 'https' : 'http'}://${name}-server.${namespace}.svc`
   return {
     httpAddress: `${host}:${servers.port}`,
@@ -50,19 +50,19 @@ export type ServerCredentials = { readonly tokenIn: SecretKey } | 'local' | 'glo
 const LOGOUT_TIMEOUT_MS = 2_000
 
 /**
- * A client with a fixed ACL token. It wraps its requests in `externalWait()`, so that the liveness probe does not
+ * A client with a fixed ACL token. It wraps its requests in `awaitWithoutStuckTimer()`, so that the liveness probe does not
  * mistake slow servers for a stuck reconciler.
  */
 class TokenClient extends HttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return externalWait(super.request(method, path, options))
+    return awaitWithoutStuckTimer(super.request(method, path, options))
   }
 }
 
-/** A client that logs in. Like TokenClient, it wraps its requests in `externalWait()`. */
+/** A client that logs in. Like TokenClient, it wraps its requests in `awaitWithoutStuckTimer()`. */
 class ComponentClient extends LoginClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return externalWait(super.request(method, path, options))
+    return awaitWithoutStuckTimer(super.request(method, path, options))
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import { HanseError, messageOf } from '#base'
 import { Annotations, ignoredAnnotationWarnings } from './annotations.ts'
-import { injectedPod, type ServersForPods } from './injected-pod.ts'
+import { injectedPod, type PodServerConnection } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { podOptions, shouldInject } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
@@ -16,7 +16,7 @@ export interface InjectionContext {
    * Returns the server addresses, CA and auth method to configure in an injected pod.
    * @throws if they are not known yet, in which case pods that need injection are rejected
    */
-  readonly servers: () => ServersForPods
+  readonly servers: () => PodServerConnection
   /** The labels of a namespace; empty if it is unknown. */
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
 }

@@ -32,7 +32,7 @@ const tokenFile = (index: number): string => `service-${index}`
 const SECCOMP = { seccompProfile: { type: 'RuntimeDefault' } } as const
 
 /** How the servers are reached from a pod. */
-export interface ServersForPods {
+export interface PodServerConnection {
   readonly httpAddress: string
   readonly grpcAddress: string
   /** The CA certificate that verifies the servers; empty without TLS. */
@@ -46,7 +46,7 @@ export function injectedPod(
   pod: InjectablePod,
   options: PodOptions,
   settings: InjectionSettings,
-  servers: ServersForPods,
+  servers: PodServerConnection,
 ): InjectablePod {
   const { metadata, spec } = pod
   const variables = upstreamVariables(options.upstreams)
@@ -95,7 +95,7 @@ const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =
         name === spec.serviceAccountName ? [] : [{ name, file: tokenFile(index) }],
       )
 
-function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: ServersForPods): readonly object[] {
+function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: PodServerConnection): readonly object[] {
   const { metadata } = pod
   const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_TOKEN_TTL_SECONDS } }
   // Mark each token's Secret as optional, so that the pod can start without the Secret and log which token is missing.
@@ -168,7 +168,7 @@ function initContainer(
   pod: InjectablePod,
   options: PodOptions,
   { image, imagePullPolicy, initResources, redirectorPort, nativeSidecars }: InjectionSettings,
-  { httpAddress, grpcAddress, caPem, authMethod }: ServersForPods,
+  { httpAddress, grpcAddress, caPem, authMethod }: PodServerConnection,
 ): Container {
   const { transparentProxy, services, excluded, exposedPaths, metrics } = options
   const { program } = metrics

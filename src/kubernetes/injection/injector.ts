@@ -10,7 +10,7 @@ import { NAMESPACES, PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.t
 import { kubernetesError } from '../errors.ts'
 import { type AdmissionResponse, admitPod } from './admission.ts'
 import { INJECTED_PODS_SELECTOR } from './annotations.ts'
-import type { ServersForPods } from './injected-pod.ts'
+import type { PodServerConnection } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { LoginPermissions } from './login-permissions.ts'
 import {
@@ -46,11 +46,11 @@ class Namespaces {
 /** Handles admission reviews for new pods. */
 export class PodAdmissions {
   readonly #settings: InjectionSettings
-  readonly #servers: () => ServersForPods
+  readonly #servers: () => PodServerConnection
   readonly #namespaces: Namespaces
 
   /** @param servers - returns how pods currently reach the servers, or throws if that is not known yet */
-  constructor(settings: InjectionSettings, servers: () => ServersForPods, dependencies: InformerDependencies) {
+  constructor(settings: InjectionSettings, servers: () => PodServerConnection, dependencies: InformerDependencies) {
     this.#settings = settings
     this.#servers = servers
     this.#namespaces = new Namespaces(dependencies)

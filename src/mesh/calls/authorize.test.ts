@@ -17,7 +17,7 @@ import {
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
-import { readPath } from './request-path.ts'
+import { interpretPath } from './request-path.ts'
 
 const WEB = 'spiffe://t.consul/ns/default/dc/dc1/svc/web'
 
@@ -178,13 +178,13 @@ test('an allow of a prefix that ends in a dot allows no other path', () => {
   assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
 })
 
-test('readPath() handles arbitrary input and leaves no dot segments or percent-encoded letters', () => {
+test('interpretPath() handles arbitrary input and leaves no dot segments or percent-encoded letters', () => {
   const random = seededRandom(5)
   const parts = ['/', '.', '..', '%2e', '%2F', '%25', '%5c', '\\', ';', 'a', '%61', '?', '%', '\u0000', '%41', '//']
   for (let round = 0; round < 20_000; round++) {
     const length = 1 + Math.floor(random.float() * 12)
     const text = `/${Array.from({ length }, () => parts[Math.floor(random.float() * parts.length)]).join('')}`
-    const { exact = [], generous = [] } = readPath(text) ?? {}
+    const { exact = [], generous = [] } = interpretPath(text) ?? {}
     for (const reading of [...exact, ...generous]) {
       assert.ok(reading.startsWith('/'))
       assert.doesNotMatch(reading, /\/\.\.?(\/|$)|%(61|41|2e)/i, text)

@@ -14,7 +14,7 @@ import { winningRule } from '../intentions/view.ts'
 import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarConfig } from '../proxy-config/types.ts'
 import { type CallRequest, headerValues, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
-import { type PathReadings, pathConditions, readPath } from './request-path.ts'
+import { interpretPath, type PathInterpretations, pathConditions } from './request-path.ts'
 import { isPresenceOnly, matchesCondition, type TextCondition } from './text-match.ts'
 
 /**
@@ -65,7 +65,7 @@ export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string):
 export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, request: CallRequest): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, spiffeId)
   if (!byRequest || !rule) return allowed
-  const readings = readPath(request.target)
+  const readings = interpretPath(request.target)
   if (!readings) return false
   const isNormalized = !proxyConfig.Public.Normalization?.InsecureDisablePathNormalization
   const paths = { ...readings, sent: request.target.split('?', 1), isNormalized }
@@ -76,7 +76,7 @@ export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, req
 /** Whether the permission allows matching requests without requiring a JWT. */
 const allowsWithoutJwt = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
-type Paths = PathReadings & { readonly sent: readonly string[]; readonly isNormalized: boolean }
+type Paths = PathInterpretations & { readonly sent: readonly string[]; readonly isNormalized: boolean }
 
 function permissionMatches(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
   const { HTTP } = permission

@@ -27,7 +27,7 @@ const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
  * The distinct interpretations ("readings") of a request path. `exact` uses RFC 3986 normalization. `generous` lists
  * how a lenient server would decode the path, where that differs from `exact`.
  */
-export interface PathReadings {
+export interface PathInterpretations {
   /** The forms of the path that the application may receive. Deny permissions are matched against these too. */
   readonly literal: readonly string[]
   readonly exact: readonly string[]
@@ -41,7 +41,7 @@ export interface PathReadings {
  * Envoy normalizes a path first and forwards the result. The interpretations of the normalized path are included too,
  * so that no request is allowed that Envoy would deny.
  */
-export function readPath(target: string): PathReadings | undefined {
+export function interpretPath(target: string): PathInterpretations | undefined {
   const [path = ''] = target.split('?', 1)
   if (PLAIN.test(path)) return { literal: [path], exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
@@ -59,7 +59,7 @@ export function readPath(target: string): PathReadings | undefined {
   return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
 
-/** A permission's path condition, in one form for each interpretation of the request path (see PathReadings). */
+/** A permission's path condition, in one form for each interpretation of the request path (see PathInterpretations). */
 export interface PathConditions {
   /**
    * The condition for the path as the application receives it. Used for deny permissions, and when normalization is

@@ -11,7 +11,7 @@ import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDest
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { pickWeighted } from './dial-plan.ts'
 import { type CallRequest, routeHeaderValues } from './request-headers.ts'
-import { isPresenceOnly, matchesCondition, matchesWhole } from './text-match.ts'
+import { isFullRegexMatch, isPresenceOnly, matchesCondition } from './text-match.ts'
 
 const NS_PER_MS = 1e6
 
@@ -98,7 +98,7 @@ function parameterOf(query: string, name: string): string | undefined {
 }
 
 function pathMatches({ PathExact, PathPrefix, PathRegex, CaseInsensitive }: RouteHttpMatch, path: string): boolean {
-  if (PathRegex !== '') return matchesWhole(CaseInsensitive ? `(?i)${PathRegex}` : PathRegex, path, false)
+  if (PathRegex !== '') return isFullRegexMatch(CaseInsensitive ? `(?i)${PathRegex}` : PathRegex, path, false)
   if (PathExact === '' && PathPrefix === '') return true
   return matchesCondition({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
 }

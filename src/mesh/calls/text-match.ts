@@ -25,7 +25,7 @@ export function matchesCondition(condition: TextCondition, text: string, ifTooCo
   const folded = (either: string) => (IgnoreCase ? either.replace(/[A-Z]+/g, (upper) => upper.toLowerCase()) : either)
   const found = folded(text)
   if (Exact) return found === folded(Exact)
-  if (Regex) return matchesWhole(Regex, text, ifTooCostly)
+  if (Regex) return isFullRegexMatch(Regex, text, ifTooCostly)
   if (Prefix) return found.startsWith(folded(Prefix))
   if (Suffix) return found.endsWith(folded(Suffix))
   return !Contains || found.includes(folded(Contains))
@@ -41,7 +41,7 @@ export const isPresenceOnly = ({ Exact, Prefix, Suffix, Contains, Regex }: TextC
  * @param ifTooCostly - the result for a regex that exceeds the matching budget or is invalid. Only a config entry
  *   written by an earlier Hanse version can contain an invalid regex.
  */
-export function matchesWhole(pattern: string, text: string, ifTooCostly: boolean): boolean {
+export function isFullRegexMatch(pattern: string, text: string, ifTooCostly: boolean): boolean {
   try {
     return proxyRegexMatches(pattern, text)
   } catch {

@@ -7,7 +7,7 @@ import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDe
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
-import { newProblem } from './consul-validation.ts'
+import { problemIntroducedByWrite } from './consul-validation.ts'
 import { type EntryChange, type EntrySource, entrySourceWithChange } from './entry-source.ts'
 import { newEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'
@@ -35,7 +35,7 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
-    newProblem(source, entrySourceWithChange(source, change), change) ??
+    problemIntroducedByWrite(source, entrySourceWithChange(source, change), change) ??
     newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })

@@ -23,7 +23,7 @@ import { firstNewProblem } from './envoy/new-problems.ts'
 import { duplicateItems } from './routes.ts'
 
 /** Returns the first problem that the write introduces in the entry with this kind and name. */
-export function newProblem(
+export function problemIntroducedByWrite(
   before: EntrySource,
   after: EntrySource,
   { kind, name }: { readonly kind: ConfigEntryKind; readonly name: string },

@@ -193,7 +193,10 @@ export function checkIntention(
  * Returns a predicate for whether `source` may connect to a destination. Reads all intentions once, for queries about
  * many destinations.
  */
-export function callableBy(entries: EntrySource, question: IntentionQuery): (destination: string) => boolean {
+export function allowedDestinationPredicate(
+  entries: EntrySource,
+  question: IntentionQuery,
+): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>
       one && (one.Name === '*' || foldCase(one.Name) === foldCase(question.source)) ? [intentionOf(entry, one)] : [],

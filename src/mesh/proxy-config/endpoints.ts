@@ -128,7 +128,7 @@ const SHARED_TAG = 'virtual'
 const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
 
 /** A target for all instances of a service in a datacenter, regardless of its discovery chain. */
-export const wholeService = (Service: string, Datacenter: string): DiscoveryTarget =>
+export const allInstancesTarget = (Service: string, Datacenter: string): DiscoveryTarget =>
   DiscoveryTarget.of({ Service, Datacenter })
 
 /**
@@ -136,7 +136,7 @@ export const wholeService = (Service: string, Datacenter: string): DiscoveryTarg
  * its chain's targets, so that a redirect or subset does not remove the service's ClusterIP.
  */
 export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
-  const instances = datacenter === sources.datacenter ? sources.instances(wholeService(name, datacenter)) : []
+  const instances = datacenter === sources.datacenter ? sources.instances(allInstancesTarget(name, datacenter)) : []
   // A terminating gateway's address is shared by many services.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   const distinct = (addresses: readonly (string | undefined)[]) =>

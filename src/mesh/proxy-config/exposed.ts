@@ -55,7 +55,7 @@ export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): Expo
 }
 
 /** Returns both exposed paths and exposed checks. An empty `Callers` list allows any client. */
-export const allExposed = ({
+export const exposedPathsAndChecks = ({
   ExposedPaths,
   ExposedChecks,
 }: Pick<SidecarConfig, 'ExposedPaths' | 'ExposedChecks'>): readonly ExposedCheck[] => [

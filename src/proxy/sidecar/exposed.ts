@@ -9,7 +9,7 @@ import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
 import { FairSlots, formatHostPort, messageOf, networkOf } from '#base'
-import { allExposed, type SidecarConfig, XFCC } from '#mesh'
+import { exposedPathsAndChecks, type SidecarConfig, XFCC } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
 import { allApplied } from '../all-applied.ts'
 import type { ProxyDependencies } from './dependencies.ts'
@@ -163,7 +163,7 @@ function portsOf(proxyConfig: SidecarConfig): ExposedPort[] {
   const host = Public.Address
   const { Address, ConnectTimeoutMs: connectTimeoutMs } = Public.LocalApp
   const ports = new Map<string, ExposedPort>()
-  for (const { Path, ListenerPort: port, LocalPathPort, Protocol: protocol, Callers: callers } of allExposed(
+  for (const { Path, ListenerPort: port, LocalPathPort, Protocol: protocol, Callers: callers } of exposedPathsAndChecks(
     proxyConfig,
   )) {
     const key = `${port} ${LocalPathPort} ${protocol} ${callers}`

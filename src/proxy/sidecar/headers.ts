@@ -77,7 +77,7 @@ export function isModifiableHeader(name: string, value = ''): boolean {
 }
 
 /** Applies header modifiers to raw headers, in order. */
-export function changedHeaders(raw: readonly string[], changes: readonly HeaderModifiers[]): string[] {
+export function applyHeaderModifiers(raw: readonly string[], changes: readonly HeaderModifiers[]): string[] {
   let pairs = pairsOf(raw)
   for (const { Add, Set: set, Remove } of changes) {
     const [replacing, adding] = [set, Add].map((values) =>

@@ -23,7 +23,7 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { clientAuthContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
-import { type Drainable, Relay, whileConnecting } from '../relay.ts'
+import { type Drainable, Relay, trackConnectForDrain } from '../relay.ts'
 import { peerSpiffeId } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { APP_FAILURE, appAddress, appDestination, dialApp } from './local-app.ts'
@@ -187,7 +187,7 @@ export class Inbound {
         allowHalfOpen: true,
         signal: left.signal,
       })
-      const local = await whileConnecting(this.drainables, way)
+      const local = await trackConnectForDrain(this.drainables, way)
       if (socket.destroyed) return void local.destroy()
       this.#trackDrainable(socket, new Relay(socket, local, clock))
     } catch (error) {

@@ -22,7 +22,7 @@ import {
 import { dialTls, listenOn, listenOnSocket, type TlsIdentity } from '#net'
 import { allApplied } from '../all-applied.ts'
 import { proxyError } from '../errors.ts'
-import { type Drainable, drain, Relay, whileConnecting } from '../relay.ts'
+import { type Drainable, drain, Relay, trackConnectForDrain } from '../relay.ts'
 import { peerSpiffeId } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { MAX_CONNECTIONS } from './inbound.ts'
@@ -162,7 +162,7 @@ export class Outbound {
     try {
       const cluster = pickWeighted(upstream.Splits, this.#dependencies.random)?.Cluster ?? ''
       const way = this.#connect(upstream, cluster, { signal: left.signal, allowHalfOpen: true })
-      const remote = await whileConnecting(this.drainables, way)
+      const remote = await trackConnectForDrain(this.drainables, way)
       if (socket.destroyed) return void remote.destroy()
       const relay = new Relay(socket, remote, this.#dependencies.clock)
       this.drainables.add(relay)

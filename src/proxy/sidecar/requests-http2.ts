@@ -17,7 +17,7 @@ import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
 import type { CallRequest } from '#mesh'
 import type { Destination } from './destination.ts'
-import { changedHeaders, groupHeaders, headersForMatching } from './headers.ts'
+import { applyHeaderModifiers, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
 import { type LocalReply, RequestsConnection, type RequestsContext, TIMEOUT_REPLY } from './requests.ts'
 
@@ -149,7 +149,9 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
   const raw = Object.entries(headers).flatMap(([name, value]) =>
     [value ?? []].flat().flatMap((each) => [name, String(each)]),
   )
-  return Object.fromEntries([...groupHeaders(changedHeaders(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]))
+  return Object.fromEntries(
+    [...groupHeaders(applyHeaderModifiers(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]),
+  )
 }
 
 /** Node rejects an array as the value of some headers, even if the array has a single element. */

@@ -18,7 +18,7 @@ import type { Clock } from '#base'
 import type { CallRequest } from '#mesh'
 import type { Drainable } from '../relay.ts'
 import { type Destination, DestinationAgent, MAX_PIPELINED } from './destination.ts'
-import { changedHeaders, headersForMatching, pairsOf, withoutConnectionHeaders } from './headers.ts'
+import { applyHeaderModifiers, headersForMatching, pairsOf, withoutConnectionHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
 /** Methods for which Node assumes that there is no body. */
@@ -228,7 +228,7 @@ function proxyRequest(
   forwarded.on('response', (upstreamResponse) => {
     if (retry(upstreamResponse.statusCode)) return void upstreamResponse.resume()
     const own = withoutConnectionHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
-    const headers = changedHeaders(own, destination.responseHeaders)
+    const headers = applyHeaderModifiers(own, destination.responseHeaders)
     try {
       response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
     } catch (error) {
@@ -289,7 +289,7 @@ function forward(
   const { name, target, requestHeaders } = destination
   const agent = agents.get(name) ?? new DestinationAgent(destination)
   agents.set(name, agent)
-  const headers = [...changedHeaders(withoutConnectionHeaders(request.rawHeaders), requestHeaders), ...more]
+  const headers = [...applyHeaderModifiers(withoutConnectionHeaders(request.rawHeaders), requestHeaders), ...more]
   return requestHttp({ agent, method: request.method ?? 'GET', path: target, headers, setHost: false })
 }
 
@@ -314,7 +314,7 @@ function callOf({ method = '', url = '', rawHeaders }: IncomingMessage): CallReq
 }
 
 function headText(upstreamResponse: IncomingMessage, { responseHeaders }: Destination): string {
-  const headers = changedHeaders(withoutConnectionHeaders(upstreamResponse.rawHeaders), responseHeaders)
+  const headers = applyHeaderModifiers(withoutConnectionHeaders(upstreamResponse.rawHeaders), responseHeaders)
   const lines = pairsOf(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   return `HTTP/1.1 ${upstreamResponse.statusCode} ${upstreamResponse.statusMessage}\r\n${lines.join('')}`
 }

@@ -17,7 +17,7 @@ import type { Transaction } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { type EtcdClient, isCompacted } from './client.ts'
 import type { Generation, Keyspace } from './keyspace.ts'
-import { conditionKeyGroups, encodeLarge, needsFence } from './large.ts'
+import { conditionKeyGroups, encodeLargeTransaction, needsFence } from './large.ts'
 import { range, txn } from './methods.ts'
 import { expectRevision, expectValue, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
 import {
@@ -277,7 +277,7 @@ export class EtcdCommitter {
       fence = revision
     }
     const token = this.#nextToken()
-    const sent = await this.#sendFenced(encodeLarge(transaction, this.#keys, token, fence), token)
+    const sent = await this.#sendFenced(encodeLargeTransaction(transaction, this.#keys, token, fence), token)
     if (sent) return { kind: 'done', revision: sent.revision, changed: undefined }
     return fence === undefined ? this.#conflict([transaction]) : { kind: 'contended' }
   }

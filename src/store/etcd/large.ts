@@ -8,7 +8,7 @@
 import type { EtcdCompare, EtcdTxn } from '#codec'
 import type { Transaction } from '../engine.ts'
 import type { Generation } from './keyspace.ts'
-import { expectNoneAfter, expectRevision, groupOf, putOf, readOf, writeOf } from './operations.ts'
+import { expectNoWritesAfter, expectRevision, nestedTxnOf, putOf, readOf, writeOf } from './operations.ts'
 import { countExpectations, expectationsOf, expectedKeys, type FencingToken, MAX_OPERATIONS } from './write-batch.ts'
 
 /**
@@ -36,7 +36,7 @@ export function conditionKeyGroups(transaction: Transaction): string[][] {
  * @param fence - the revision at which the transaction's conditions were found to hold, or undefined if etcd compares
  *   them directly
  */
-export function encodeLarge(
+export function encodeLargeTransaction(
   transaction: Transaction,
   keys: Generation,
   token: FencingToken,
@@ -50,9 +50,9 @@ export function encodeLarge(
   return {
     compare: [
       expectRevision(token.key, token.expect),
-      ...(fence === undefined ? expected() : [expectNoneAfter(keys.writers, fence)]),
+      ...(fence === undefined ? expected() : [expectNoWritesAfter(keys.writers, fence)]),
     ],
-    success: [...inGroups(writes, MAX_GROUP_OPERATIONS).map(groupOf), putOf(token.key, token.value)],
+    success: [...inGroups(writes, MAX_GROUP_OPERATIONS).map(nestedTxnOf), putOf(token.key, token.value)],
     failure: [readOf(token.key)],
   }
 }

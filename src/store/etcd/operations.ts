@@ -33,7 +33,7 @@ export const expectRevision = (key: string, modRevision: number): EtcdCompare =>
   rangeEnd: '',
 })
 /** Requires that no key under a prefix was written after a revision. The prefix must end in a slash. */
-export const expectNoneAfter = (prefix: string, revision: number): EtcdCompare => ({
+export const expectNoWritesAfter = (prefix: string, revision: number): EtcdCompare => ({
   ...expectRevision(prefix, revision + 1),
   result: ETCD_COMPARE_LESS,
   rangeEnd: prefixRangeEnd(prefix),
@@ -78,7 +78,7 @@ export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): Etc
  * A nested transaction. It gets a separate operation limit: `--max-txn-ops` minus the number of nested transactions in
  * its parent.
  */
-export const groupOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
+export const nestedTxnOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
   range: null,
   put: null,
   delete: null,

@@ -7,11 +7,11 @@ import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
 import { type Message, typed } from '../messages.ts'
-import { filterLogs } from '../resources/access-logs.ts'
+import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import { ENVOY_METRICS_PATH, mergedMetrics, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
-import { addressAt, clusterAt, HTTP1, HTTP2, pathListener } from './static-resources.ts'
+import { addressAt, HTTP1, HTTP2, pathListener, singleEndpointCluster } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { fixedTags, parsedTags } from './stats-tags.ts'
 
@@ -132,7 +132,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
 }
 
 function adminLog({ adminLog: path, accessLogs: wanted }: BootstrapOptions) {
-  const configured = path === undefined ? filterLogs(wanted) : []
+  const configured = path === undefined ? filterAccessLogs(wanted) : []
   if (configured.length > 0) return configured
   const typed_config = typed('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: path ?? '/dev/null' })
   return [{ name: 'envoy.access_loggers.file', typed_config }]
@@ -215,10 +215,10 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
   const { service } = prometheus
   return [
     ...[
-      clusterAt(ADMIN_CLUSTER, endpointAt(admin), own),
-      clusterAt(METRICS_BACKEND_CLUSTER, addressAt(backend), own),
+      singleEndpointCluster(ADMIN_CLUSTER, endpointAt(admin), own),
+      singleEndpointCluster(METRICS_BACKEND_CLUSTER, addressAt(backend), own),
     ].filter(({ name = '' }) => wanted.has(name)),
-    ...(service === undefined ? [] : [clusterAt(SERVICE_METRICS_CLUSTER, addressAt(service.at), own)]),
+    ...(service === undefined ? [] : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, addressAt(service.at), own)]),
   ]
 }
 
@@ -231,7 +231,7 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
 }
 
 function serverCluster({ at, tls }: XdsServer): Cluster {
-  return clusterAt(XDS_SERVER_CLUSTER, endpointAt(at), {
+  return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),

@@ -23,7 +23,7 @@ export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 export const addressAt = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
 
 /** Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS. */
-export function clusterAt(name: string, address: Address, more: Partial<Cluster>): Cluster {
+export function singleEndpointCluster(name: string, address: Address, more: Partial<Cluster>): Cluster {
   const host = address.socket_address?.address
   return {
     name,

@@ -6,7 +6,7 @@ import { collectorSocket } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
 import { type BootstrapSettings, invalidSetting } from './settings.ts'
-import { clusterAt, HTTP2 } from './static-resources.ts'
+import { HTTP2, singleEndpointCluster } from './static-resources.ts'
 
 type StatsSink = Message<'envoy.config.metrics.v3.StatsSink'>
 type Address = Message<'envoy.config.core.v3.Address'>
@@ -52,7 +52,7 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
     clusters:
       folder === undefined
         ? []
-        : [clusterAt(COLLECTOR_CLUSTER, { pipe: { path: collectorSocket(folder, proxyId) } }, HTTP2)],
+        : [singleEndpointCluster(COLLECTOR_CLUSTER, { pipe: { path: collectorSocket(folder, proxyId) } }, HTTP2)],
   }
 }
 

@@ -15,7 +15,7 @@ import { type Endpoints, entrySource, requireServiceWrite } from '#endpoints'
 import { resolveServiceConfig } from '#mesh'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import type { State } from '#state'
-import { filterLogs } from '../resources/access-logs.ts'
+import { filterAccessLogs } from '../resources/access-logs.ts'
 import { requireDefaultTenancy, requireToken, unaryHandler } from './handlers.ts'
 
 /** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
@@ -65,7 +65,7 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
       Datacenter: endpoints.datacenter,
       Config: Buffer.from(toBinary(StructSchema, fromJson(StructSchema, json ?? {}))),
       NodeName: node.Node,
-      AccessLogs: filterLogs(logs).map((log) => JSON.stringify(log)),
+      AccessLogs: filterAccessLogs(logs).map((log) => JSON.stringify(log)),
       Identity: service,
     })
   })

@@ -7,7 +7,7 @@ import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import { tokenOf, unaryHandler } from './handlers.ts'
 
 /** Answers one DNS message; returns undefined if the message must be dropped. */
-export type AnswerDns = (
+export type DnsMessageHandler = (
   message: Buffer,
   transport: 'tcp' | 'udp',
   clientAddress: string,
@@ -16,7 +16,7 @@ export type AnswerDns = (
 
 const TCP = 1
 
-export const queryDns = (answer: AnswerDns): GrpcHandler =>
+export const queryDns = (answer: DnsMessageHandler): GrpcHandler =>
   unaryHandler(async (call) => {
     const { Message, Protocol } = GrpcDnsRequest.decode(call.message)
     const transport = Protocol === TCP ? 'tcp' : 'udp'

@@ -6,7 +6,7 @@ import type { GrpcHandler } from '#net'
 import type { State } from '#state'
 import { envoyBootstrap, supportedFeatures } from './bootstrap.ts'
 import { sign, watchRoots } from './connect-ca.ts'
-import { type AnswerDns, queryDns } from './dns.ts'
+import { type DnsMessageHandler, queryDns } from './dns.ts'
 import { login, logout } from './logins.ts'
 import { watchServers } from './server-discovery.ts'
 
@@ -14,7 +14,7 @@ import { watchServers } from './server-discovery.ts'
 export interface DataplaneDependencies {
   readonly endpoints: Endpoints
   readonly state: State
-  readonly dns: AnswerDns
+  readonly dns: DnsMessageHandler
 }
 
 /** Creates the handler for each method. */

@@ -5,7 +5,7 @@
 import { IdentityMemo } from '#base'
 import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
 import { directionOf } from '../extensions/apply.ts'
-import { allUpstreams, routesName, routesNames } from '../resources/outbound.ts'
+import { allUpstreams, routeConfigName, routeConfigNames } from '../resources/outbound.ts'
 import type { FallbackPolicy } from './types.ts'
 
 const NO_NAMES: ReadonlySet<string> = new Set()
@@ -30,7 +30,7 @@ export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
     failsClosed: (kind, { enforces }) => enforces || (closesAll && kind === 'listeners'),
     isShared: (routes) =>
       proxyConfig.Kind !== 'connect-proxy' ||
-      !allUpstreams(proxyConfig).some((each) => routesNames(each).includes(routes)),
+      !allUpstreams(proxyConfig).some((each) => routeConfigNames(each).includes(routes)),
     pending: invalid.length === 0 ? pending : new Set([...pending, ...invalid]),
   }
 }
@@ -39,7 +39,7 @@ export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
 const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
   proxyConfig.Kind === 'connect-proxy'
     ? proxyConfig.Upstreams.flatMap((each) =>
-        isPlaceholderChain(each.Chain) ? [each.Listener.Name, routesName(proxyConfig, each)] : [],
+        isPlaceholderChain(each.Chain) ? [each.Listener.Name, routeConfigName(proxyConfig, each)] : [],
       )
     : []
 

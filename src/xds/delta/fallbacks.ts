@@ -8,8 +8,8 @@
  *   route configuration that enforces intentions is replaced by a route configuration that responds with 503.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
-import { closedRoutes, isDivisible, splitResource } from './resource-parts.ts'
+import { FaultIsolation, type ResourceCodec, type Trial } from './isolation.ts'
+import { isDivisible, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
 import type { Subscription } from './subscription.ts'
 import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './types.ts'
 
@@ -29,7 +29,7 @@ interface Desired {
 interface Isolated {
   readonly kind: DivisibleKind
   readonly name: string
-  readonly isolation: Isolation
+  readonly isolation: FaultIsolation
   /** The last version that was offered. */
   version?: string | undefined
   searchingSinceMs?: number | undefined
@@ -100,7 +100,7 @@ export class Fallbacks {
     if (kind !== 'routes' || !wanted.enforces || isolation.isSearching) return undefined
     // Send a route configuration that rejects all requests. Removing the route configuration would not work: Envoy
     // ignores the removal and keeps the last version, whose stale intentions override the listener's intentions.
-    const closed = this.#desired?.codec?.encodeOne(kind, closedRoutes(name))
+    const closed = this.#desired?.codec?.encodeOne(kind, rejectAllRouteConfig(name))
     return closed && !subscription.isRejected(closed) ? closed : undefined
   }
 
@@ -147,7 +147,7 @@ export class Fallbacks {
     const isWhole =
       kind === 'routes' ? !failsClosed && accepted.has(name) && !policy.isShared(name) : !isShared(wanted, codec)
     if (isWhole) return undefined
-    const isolation = new Isolation(kind, codec, versions)
+    const isolation = new FaultIsolation(kind, codec, versions)
     const isolated = { kind, name, isolation, reported: new Set<string>(), hasNewFaults: false }
     this.#isolated.set(keyOf(kind, name), isolated)
     return isolated

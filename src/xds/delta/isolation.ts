@@ -12,11 +12,11 @@
 import { hash } from 'node:crypto'
 import type { ResourceEncoder } from './encoder.ts'
 import {
-  isOpen,
   PROBE_LISTENER,
   probeListenerFor,
   type ResourcePart,
   type SplitResource,
+  servesTraffic,
   splitResource,
 } from './resource-parts.ts'
 import type { DivisibleKind, EncodedResource } from './types.ts'
@@ -81,7 +81,7 @@ function numbered(texts: readonly string[]): string[] {
 }
 
 /** The fault isolation state of one resource on one stream. */
-export class Isolation {
+export class FaultIsolation {
   readonly #kind: DivisibleKind
   readonly #codec: ResourceCodec
   #versions: Versions
@@ -181,7 +181,8 @@ export class Isolation {
       const { parts, assemble } = this.#analysis
       const kept = new Set([...this.#valid, ...this.#analysisOf(accepted).ids])
       const choice = chosen.map((variant, at) => {
-        if (!variant || at === 0 || kept.has(variant.id) || !isOpen(parts[at]!, variant.value)) return variant?.value
+        if (!variant || at === 0 || kept.has(variant.id) || !servesTraffic(parts[at]!, variant.value))
+          return variant?.value
         return parts[at]!.closed[0]
       })
       this.#interim = { wanted, resource: this.#codec.encodeOne(this.#kind, assemble(choice)) }
@@ -291,7 +292,10 @@ export class Isolation {
   #isContained(chosen: readonly (Variant | undefined)[], index: number): boolean {
     const { parts } = this.#analysis
     const parent = parts[index]?.parent
-    return parent === undefined || (isOpen(parts[parent]!, chosen[parent]?.value) && this.#isContained(chosen, parent))
+    return (
+      parent === undefined ||
+      (servesTraffic(parts[parent]!, chosen[parent]?.value) && this.#isContained(chosen, parent))
+    )
   }
 
   /** @param isNewlyAccepted - whether to mark the parts of the accepted version as valid */

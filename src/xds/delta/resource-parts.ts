@@ -46,7 +46,7 @@ export const splitResource = (kind: DivisibleKind, resource: DivisibleResource):
 /**
  * Whether a part still serves traffic, that is, was neither omitted nor replaced by a variant that rejects all traffic.
  */
-export const isOpen = ({ closed }: ResourcePart, form: object | undefined): boolean =>
+export const servesTraffic = ({ closed }: ResourcePart, form: object | undefined): boolean =>
   form !== undefined && !closed.includes(form)
 
 /**
@@ -98,7 +98,7 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
     // connections, and so pass TCP health checks.
     serves: (choice) =>
       choice[0] !== undefined &&
-      (frame.default_filter_chain !== undefined || parts.some((part, at) => at > 0 && isOpen(part, choice[at]))),
+      (frame.default_filter_chain !== undefined || parts.some((part, at) => at > 0 && servesTraffic(part, choice[at]))),
   }
 }
 
@@ -141,7 +141,7 @@ function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration
   })
   const hostOf = (choice: PartChoice, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
     const host = choice[at]
-    if (!isOpen(parts[at]!, host)) return host ? [host] : []
+    if (!servesTraffic(parts[at]!, host)) return host ? [host] : []
     const routes = choice.slice(at + 1, end).filter((each) => each !== undefined)
     return [{ ...host, routes: withWidenedMoved(routes, widened) }]
   }
@@ -159,7 +159,10 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
 })
 
 /** Returns a route configuration that responds to every request with 503. */
-export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
+export const rejectAllRouteConfig = (name: string): RouteConfiguration => ({
+  name,
+  virtual_hosts: [closedHost({}, ['*'])],
+})
 
 /**
  * Returns a route that rejects all requests under the literal prefix of the original route's path. Returns no route if

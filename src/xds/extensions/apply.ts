@@ -6,7 +6,7 @@
  */
 import { messageOf } from '#base'
 import {
-  allExposed,
+  exposedPathsAndChecks,
   type IngressConfig,
   isL7Protocol,
   type ParsedExtension,
@@ -16,7 +16,7 @@ import {
 } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { allUpstreams, routesNames } from '../resources/outbound.ts'
+import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extAuthz } from './ext-authz.ts'
 import type { ClassifiedResource, Direction, ExtendedProxy, Extension } from './extension.ts'
@@ -35,7 +35,7 @@ export const extendedSidecar = (proxyConfig: SidecarConfig, publicListener: stri
   listeners: new Set([publicListener]),
   inbound: new Set([
     LOCAL_APP_CLUSTER,
-    ...allExposed(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
+    ...exposedPathsAndChecks(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
   ]),
   protocol: proxyConfig.Public.Protocol,
   supportsLambda: true,
@@ -229,7 +229,7 @@ class ResourceClassifier {
       const { Name, Listener, ClusterOfNode } = upstream
       const clusters = Object.values(ClusterOfNode)
       const members = clusters.flatMap((name) => targets.get(name) ?? [])
-      for (const each of [...routesNames(upstream), Listener.Name, ...clusters, ...members])
+      for (const each of [...routeConfigNames(upstream), Listener.Name, ...clusters, ...members])
         this.#upstreams.set(each, Name)
     }
   }

@@ -6,7 +6,7 @@ import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { http2Options } from '../resources/inbound.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { managerOf, withChains } from '../resources/listener-settings.ts'
+import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
 export type Direction = 'inbound' | 'outbound'
@@ -70,11 +70,11 @@ export function withHttpFilters(
   listener: Listener,
   change: (filters: readonly HttpFilter[], manager: Filter) => readonly HttpFilter[],
 ): Listener {
-  if (!chainsOf(listener).some((chain) => chain.filters?.some((filter) => managerOf(filter)))) return listener
+  if (!chainsOf(listener).some((chain) => chain.filters?.some((filter) => connectionManagerOf(filter)))) return listener
   return withChains(listener, (chain) => ({
     ...chain,
     filters: (chain.filters ?? []).map((filter) => {
-      const manager = managerOf(filter)
+      const manager = connectionManagerOf(filter)
       if (!manager) return filter
       return { ...filter, typed_config: { ...manager, http_filters: change(manager.http_filters ?? [], filter) } }
     }),
@@ -96,7 +96,7 @@ export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): 
 /** Adds a network filter to the listener's L4 filter chains. */
 export const withNetworkFilter = (listener: Listener, added: Filter): Listener =>
   withChains(listener, (chain) =>
-    chain.filters?.some((filter) => managerOf(filter))
+    chain.filters?.some((filter) => connectionManagerOf(filter))
       ? chain
       : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
   )

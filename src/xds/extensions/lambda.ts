@@ -6,8 +6,8 @@ import type { LambdaArguments } from '#codec'
 import { LAMBDA_ARN, type ResolvedUpstream } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Cluster, Filter } from '../resources/kinds.ts'
-import { managerOf } from '../resources/listener-settings.ts'
-import { routesNames } from '../resources/outbound.ts'
+import { connectionManagerOf } from '../resources/listener-settings.ts'
+import { routeConfigNames } from '../resources/outbound.ts'
 import { publicTls } from '../resources/tls.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 import { type Extension, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
@@ -20,7 +20,7 @@ export function lambda(
   upstreams: readonly ResolvedUpstream[],
 ): Extension {
   // One listener may serve many upstreams, which are distinguished by their route configuration names.
-  const routes = new Set(upstreams.flatMap(routesNames))
+  const routes = new Set(upstreams.flatMap(routeConfigNames))
   const clusters = new Set(upstreams.flatMap(ownClusters))
   const region = Region || (LAMBDA_ARN.exec(ARN)?.[1] ?? '')
   const host = `lambda.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
@@ -56,7 +56,7 @@ const ownClusters = ({ Name, Chain, ClusterOfNode }: ResolvedUpstream): readonly
   })
 
 function routesNameOf(filter: Filter): string {
-  const manager = managerOf(filter)
+  const manager = connectionManagerOf(filter)
   return manager?.rds?.route_config_name ?? manager?.route_config?.name ?? ''
 }
 

@@ -37,11 +37,11 @@ const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
 }
 
 /** Returns the access log for a filter's connections or requests; empty if logging is disabled. */
-export const filterLogs = (logs: AccessLogs): readonly AccessLog[] =>
+export const filterAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
   logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs) }] : []
 
 /** Returns the listener's access log, for connections that match no filter chain. */
-export const listenerLogs = (logs: AccessLogs): Pick<Listener, 'access_log'> =>
+export const listenerAccessLogs = (logs: AccessLogs): Pick<Listener, 'access_log'> =>
   logs.Enabled && !logs.DisableListenerLogs
     ? {
         access_log: [

@@ -8,10 +8,10 @@ import { typed } from '../messages.ts'
 import { discoveryOf, edsResourcesOf } from './discovery.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
-import { isRemote, targetOutliers } from './outlier-detection.ts'
+import { isRemote, targetOutlierDetection } from './outlier-detection.ts'
 import { upstreamTls } from './tls.ts'
 import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
-import { HEALTHY_ONLY, seconds } from './values.ts'
+import { PANIC_MODE_DISABLED, seconds } from './values.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
 type Caller = Pick<SidecarConfig, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
@@ -36,7 +36,7 @@ function clustersOf(
   upstream: ResolvedUpstream,
   balancer: LoadBalancer | null,
 ): Cluster[] {
-  const outliers = targetOutliers(proxyConfig.Datacenter, cluster, upstream)
+  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
   const targets = cluster.Targets.map(
     (target, index): Cluster => ({
       ...targetCluster(proxyConfig, target, upstream, balancer),
@@ -80,7 +80,7 @@ function targetCluster(
     ...loadBalancingConfig(balancer),
     circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
     transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
-    ...HEALTHY_ONLY,
+    ...PANIC_MODE_DISABLED,
     alt_stat_name: Name,
     ...http2Options(upstream.Protocol),
   }

@@ -6,14 +6,14 @@ import { isIP } from 'node:net'
 import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentDestination } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { discoveryOf, edsResourcesOf } from './discovery.ts'
-import { httpManager, tcpProxyWithRetries } from './http-manager.ts'
+import { httpConnectionManager, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from './kinds.ts'
-import { gatewayOutliers } from './outlier-detection.ts'
+import { gatewayOutlierDetection } from './outlier-detection.ts'
 import { DEFAULT_RETRIES } from './routes.ts'
 import { upstreamTls } from './tls.ts'
 import { RETRY_BUDGET } from './upstream-limits.ts'
-import { HEALTHY_ONLY, NO_TIMEOUTS, PASSTHROUGH_CLUSTER, routeTimeout, seconds } from './values.ts'
+import { NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -46,7 +46,7 @@ export function destinationChains(proxyConfig: SidecarConfig): FilterChain[] {
     const routes = routesName(proxyConfig, port)
     return {
       filter_chain_match: { destination_port: port, ...PLAIN_REQUESTS },
-      filters: [httpManager({ statPrefix: `upstream.${routes}`, protocol: 'http', routes })],
+      filters: [httpConnectionManager({ statPrefix: `upstream.${routes}`, protocol: 'http', routes })],
     }
   })
   return [...byConnection, ...byRequest]
@@ -116,9 +116,9 @@ export const destinationClusters = ({ Service, Transparent, TLS }: SidecarConfig
     ...discoveryOf(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
-    outlier_detection: gatewayOutliers(Endpoints),
+    outlier_detection: gatewayOutlierDetection(Endpoints),
     transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
-    ...HEALTHY_ONLY,
+    ...PANIC_MODE_DISABLED,
     alt_stat_name: Name,
     ...http2Options(Protocol),
   }))

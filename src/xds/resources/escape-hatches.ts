@@ -13,7 +13,7 @@ import { alpnProtocols, LOCAL_APP_CLUSTER, unservedPortChains } from './inbound.
 import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
-import { type Manager, managerOf, withChains } from './listener-settings.ts'
+import { connectionManagerOf, type Manager, withChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
 import { downstreamTls } from './tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
@@ -109,7 +109,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   }
   const enforced = withChains(own, (chain) => {
     const filters = chain.filters ?? []
-    const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => managerOf(filter))
+    const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => connectionManagerOf(filter))
     const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
@@ -117,7 +117,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
       filters: [
         networkRbacFilter(Public, hasL7Filter),
         ...filters.map((filter) => {
-          const manager = managerOf(filter)
+          const manager = connectionManagerOf(filter)
           return manager ? { ...filter, typed_config: { ...manager, ...intentionOverrides(manager, Public) } } : filter
         }),
       ],

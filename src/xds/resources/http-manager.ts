@@ -35,7 +35,7 @@ const GRPC_FILTERS: readonly HttpFilter[] = [
 ]
 
 /** Builds an HTTP connection manager filter. */
-export function httpManager({ statPrefix, protocol, routes, filters = [], more = {} }: HttpHandling): Filter {
+export function httpConnectionManager({ statPrefix, protocol, routes, filters = [], more = {} }: HttpHandling): Filter {
   return {
     name: 'envoy.filters.network.http_connection_manager',
     typed_config: typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {

@@ -4,7 +4,7 @@
  * Request normalization, XFCC handling and intentions are applied only here, so that no listener can miss one of them.
  */
 import type { PublicListener } from '#mesh'
-import { type HttpHandling, httpManager } from './http-manager.ts'
+import { type HttpHandling, httpConnectionManager } from './http-manager.ts'
 import { type Access, httpRbacFilter } from './intentions.ts'
 import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
@@ -29,8 +29,14 @@ export interface InboundHandling extends Omit<HttpHandling, 'more'> {
   readonly forwardsCaller: boolean
 }
 
-export function inboundManager({ mesh, access, forwardsCaller, filters = [], ...handling }: InboundHandling): Filter {
-  return httpManager({
+export function inboundConnectionManager({
+  mesh,
+  access,
+  forwardsCaller,
+  filters = [],
+  ...handling
+}: InboundHandling): Filter {
+  return httpConnectionManager({
     ...handling,
     filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
     more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? APPEND_CALLER : {}) },

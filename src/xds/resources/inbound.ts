@@ -3,17 +3,17 @@
  * local application.
  */
 import {
-  allExposed,
   type ExposedCheck,
   type ExposedPath,
+  exposedPathsAndChecks,
   isL7Protocol,
   type PublicListener,
   type SidecarConfig,
 } from '#mesh'
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { httpManager, singleClusterRoutes, tcpProxy } from './http-manager.ts'
-import { inboundManager } from './inbound-http.ts'
+import { httpConnectionManager, singleClusterRoutes, tcpProxy } from './http-manager.ts'
+import { inboundConnectionManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, TransportSocket } from './kinds.ts'
@@ -140,7 +140,7 @@ function publicFilters(
   // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default.
   const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
   const isIdleTimed = LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
-  const manager = inboundManager({
+  const manager = inboundConnectionManager({
     statPrefix: PUBLIC_LISTENER,
     protocol: Protocol,
     routes: withRateLimits(
@@ -185,7 +185,7 @@ export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
       ? {}
       : { circuit_breakers: { thresholds: [{ max_connections: MaxInboundConnections }] } }),
   }
-  const others = allExposed(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
+  const others = exposedPathsAndChecks(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
   const exposed = [...ports].map(([Port, protocol]) => ({
     ...staticCluster(
@@ -256,7 +256,7 @@ const ANY_CERTIFICATE: TransportSocket = {
 /** Returns one listener per exposed path. These paths are reachable without mTLS. */
 export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Public } = proxyConfig
-  return allExposed(proxyConfig).map((path) => {
+  return exposedPathsAndChecks(proxyConfig).map((path) => {
     const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
     const name = `exposed_path_filter_${short}_${path.ListenerPort}`
     return {
@@ -282,7 +282,7 @@ function exposedFilter(path: ExposedPath, name: string, listener: PublicListener
   const { Path, LocalPathPort, Protocol } = path
   const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
   const routes = [{ match: { path: Path }, route: { cluster } }]
-  return httpManager({
+  return httpConnectionManager({
     statPrefix: name,
     protocol: Protocol,
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },

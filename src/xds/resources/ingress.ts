@@ -12,7 +12,7 @@ import {
   type ResolvedUpstream,
 } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { inboundManager, type MeshHttp } from './inbound-http.ts'
+import { inboundConnectionManager, type MeshHttp } from './inbound-http.ts'
 import { ingressSecrets, ingressTls } from './ingress-tls.ts'
 import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { upstreamFilter } from './outbound.ts'
@@ -59,7 +59,7 @@ function filterOf(
 ): Filter | undefined {
   if (isL7Protocol(Protocol)) {
     const handling = { statPrefix: `ingress_upstream_${Port}`, protocol: Protocol, routes: String(Port) }
-    return inboundManager({ ...handling, mesh, access: undefined, forwardsCaller: false })
+    return inboundConnectionManager({ ...handling, mesh, access: undefined, forwardsCaller: false })
   }
   const upstream = upstreams.get(Hosts[0]?.Upstream ?? '')
   return upstream && upstreamFilter({ ...upstream, Protocol })

@@ -22,7 +22,7 @@ const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
  * Adds the key exchange groups to every TLS context that does not configure its own groups, if this Envoy supports the
  * hybrid groups.
  */
-export function withHybridKeys(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
+export function withHybridKeyExchange(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
   if (tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(version, MIN_ENVOY_VERSION)) return resources
   return {
     ...resources,

@@ -3,7 +3,7 @@
  */
 import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
-import { filterLogs, listenerLogs } from './access-logs.ts'
+import { filterAccessLogs, listenerAccessLogs } from './access-logs.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
 
 /** Envoy's HTTP connection manager. */
@@ -29,11 +29,11 @@ export const withChains = (listener: Listener, change: (chain: FilterChain) => F
 })
 
 /** Returns a filter's configuration if it is an HTTP connection manager. */
-export const managerOf = ({ typed_config: config }: Filter): (AnyMessage & Manager) | undefined =>
+export const connectionManagerOf = ({ typed_config: config }: Filter): (AnyMessage & Manager) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 
 export function withListenerSettings(listener: Listener, settings: ListenerSettings): Listener {
-  const logs = filterLogs(settings.accessLogs)
+  const logs = filterAccessLogs(settings.accessLogs)
   const logged = logs.length === 0 ? {} : { access_log: logs }
   const manager: Manager = {
     ...logged,
@@ -48,5 +48,5 @@ export function withListenerSettings(listener: Listener, settings: ListenerSetti
       return config?.['@type'] === TCP_PROXY ? { ...filter, typed_config: { ...config, ...logged } } : filter
     }),
   }))
-  return { ...changed, ...listenerLogs(settings.accessLogs) }
+  return { ...changed, ...listenerAccessLogs(settings.accessLogs) }
 }

@@ -17,8 +17,8 @@ import { typed } from '../messages.ts'
 import { discoveryOf, dnsDiscoveryType, edsResourcesOf, fastDnsCluster } from './discovery.ts'
 import { tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
-import { instanceOutliers } from './outlier-detection.ts'
-import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
+import { instanceOutlierDetection } from './outlier-detection.ts'
+import { addressOf, PANIC_MODE_DISABLED, seconds, TLS_INSPECTOR } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -130,8 +130,8 @@ const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: 
   name,
   ...discoveryOf(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
   connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
-  outlier_detection: instanceOutliers(endpoints),
-  ...HEALTHY_ONLY,
+  outlier_detection: instanceOutlierDetection(endpoints),
+  ...PANIC_MODE_DISABLED,
 })
 
 const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({

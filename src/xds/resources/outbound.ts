@@ -2,7 +2,7 @@
  * A sidecar's outbound resources: one local listener and route configuration per upstream.
  */
 import { isL7Protocol, PREPARED_QUERY_PREFIX, type ResolvedUpstream, type SidecarConfig } from '#mesh'
-import { httpManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import { httpConnectionManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { chainRoutes } from './routes.ts'
 import { addressOf, connectionBalance } from './values.ts'
@@ -18,7 +18,7 @@ export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfi
 export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
   address: addressOf(upstream.Listener),
-  filter_chains: [{ filters: [upstreamFilter(upstream, routesName(proxyConfig, upstream))] }],
+  filter_chains: [{ filters: [upstreamFilter(upstream, routeConfigName(proxyConfig, upstream))] }],
   traffic_direction: 'OUTBOUND',
   ...connectionBalance(upstream.Config['balance_outbound_connections']),
 })
@@ -31,14 +31,14 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isL7Protocol(upstream.Protocol)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
-  return [chainRoutes(upstream, routesName(proxyConfig, upstream), host)]
+  return [chainRoutes(upstream, routeConfigName(proxyConfig, upstream), host)]
 }
 
 /**
  * Returns the two possible names of an upstream's route configuration. The first name is the upstream's ID. The second
  * name is unique, and is used if another upstream has the same ID.
  */
-export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
+export const routeConfigNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
   ID,
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
 ]
@@ -47,8 +47,8 @@ export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [share
  * Returns the name of an upstream's route configuration. Upstreams with the same ID may need separate route
  * configurations: they may differ in connect timeout or mesh gateway mode, and therefore in their clusters.
  */
-export function routesName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
-  const [shared, own] = routesNames(upstream)
+export function routeConfigName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
+  const [shared, own] = routeConfigNames(upstream)
   const first = Upstreams.find(({ ID }) => ID === upstream.ID)
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared
   // An implicit (transparent proxy) upstream takes its settings from the first explicit upstream with the same ID, so
@@ -76,7 +76,7 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
   if (!isL7Protocol(Protocol)) return tcpProxyWithRetries(statPrefix, tcpDestination(Splits))
-  return httpManager({ statPrefix, protocol: Protocol, routes })
+  return httpConnectionManager({ statPrefix, protocol: Protocol, routes })
 }
 
 function tcpDestination(splits: ResolvedUpstream['Splits']): TcpDestination {

@@ -1,7 +1,7 @@
 /**
  * Outlier detection: which endpoints Envoy may eject from a cluster, and for which failures.
  *
- * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`HEALTHY_ONLY`), but Envoy counts
+ * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`PANIC_MODE_DISABLED`), but Envoy counts
  * unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
  * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
  * requests.
@@ -47,14 +47,15 @@ const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
  * Outlier detection for a cluster of service instances. Ejects a failing instance even if the cluster has only two
  * instances.
  */
-export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => leavingOneHealthyEndpoint(endpoints, {})
+export const instanceOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
+  leavingOneHealthyEndpoint(endpoints, {})
 
 /**
  * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one gateway. A gateway
  * also looks unreachable if the service behind the gateway has no instances. If all gateways were ejected, requests
  * would keep failing after that service recovers.
  */
-export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection =>
+export const gatewayOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
 
 /** Whether a target is in a different datacenter than the proxy. */
@@ -62,7 +63,7 @@ export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
 
 /** The outlier detection of each target of an upstream's cluster, in failover order. */
-export function targetOutliers(
+export function targetOutlierDetection(
   datacenter: string,
   { Targets }: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
@@ -74,7 +75,9 @@ export function targetOutliers(
     const { Endpoints } = target
     const remote = isRemote(datacenter, target)
     if (index >= lastUsable) {
-      return remote && !isConfigured ? gatewayOutliers(Endpoints) : leavingOneHealthyEndpoint(Endpoints, configured)
+      return remote && !isConfigured
+        ? gatewayOutlierDetection(Endpoints)
+        : leavingOneHealthyEndpoint(Endpoints, configured)
     }
     // If the user configured both a passive health check and failover, 5xx responses should trigger failover too.
     if (isConfigured)
@@ -82,7 +85,7 @@ export function targetOutliers(
     if (remote) return EJECT_UNREACHABLE_DATACENTER
     // Envoy has a single ejection limit for connection failures and 5xx responses, and 5xx responses alone must not
     // start a failover.
-    return healthyCount(Endpoints) > 1 ? instanceOutliers(Endpoints) : EJECT_UNREACHABLE
+    return healthyCount(Endpoints) > 1 ? instanceOutlierDetection(Endpoints) : EJECT_UNREACHABLE
   })
 }
 

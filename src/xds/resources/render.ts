@@ -4,7 +4,7 @@
 import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { destinationEndpoints, destinationRoutes } from './destinations.ts'
-import { withBothFamilies } from './dual-stack.ts'
+import { withDualStack } from './dual-stack.ts'
 import { applicationClusters, exposedListeners, publicListener } from './inbound.ts'
 import { ingressResources } from './ingress.ts'
 import type { ProxyResources, RouteConfiguration } from './kinds.ts'
@@ -32,11 +32,11 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
     clusters: [...applicationClusters(proxyConfig), ...upstreamClusters(called), ...transparentClusters(proxyConfig)],
     endpoints: [...upstreamEndpoints(proxyConfig), ...destinationEndpoints(proxyConfig)],
     listeners: [
-      withBothFamilies(proxyConfig, publicListener(proxyConfig)),
+      withDualStack(proxyConfig, publicListener(proxyConfig)),
       ...exposedListeners(proxyConfig),
       ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),
       ...(proxyConfig.Collector ? [upstreamListener(proxyConfig, proxyConfig.Collector)] : []),
-      ...transparentListeners(proxyConfig).map((listener) => withBothFamilies(proxyConfig, listener)),
+      ...transparentListeners(proxyConfig).map((listener) => withDualStack(proxyConfig, listener)),
     ],
     routes: distinct([
       ...Upstreams.flatMap((upstream) => upstreamRoutes(proxyConfig, upstream)),

@@ -10,7 +10,7 @@ import type { HttpPermission } from '#codec'
 import { pathConditions } from '#mesh'
 import type { Message } from '../messages.ts'
 import { type HeaderCondition, headerMatch, methodMatch, stringMatch } from './matches.ts'
-import { READINGS, REQUEST_READER } from './request-reader.ts'
+import { REQUEST_METADATA_KEYS, REQUEST_READER } from './request-reader.ts'
 
 export type Permission = Message<'envoy.config.rbac.v3.Permission'>
 type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
@@ -26,7 +26,7 @@ const reading = (keys: readonly string[], value: ValueMatcher): Permission => ({
 const has = (...keys: readonly string[]): Permission => reading(keys, { present_match: true })
 
 /** Requests with a malformed path. */
-export const INVALID_REQUEST = has(READINGS.invalid)
+export const INVALID_REQUEST = has(REQUEST_METADATA_KEYS.invalid)
 
 /**
  * Returns the RBAC permission for the requests that an HTTP permission matches.
@@ -52,18 +52,21 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous].map(
     stringMatch,
   )
-  const plain = allOfPermissions([not(has(READINGS.exact)), { url_path: { path: exact } }])
-  const exactly = reading([READINGS.exact], { string_match: exact })
-  const generously = reading([READINGS.generous], { string_match: generous })
+  const plain = allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: exact } }])
+  const exactly = reading([REQUEST_METADATA_KEYS.exact], { string_match: exact })
+  const generously = reading([REQUEST_METADATA_KEYS.generous], { string_match: generous })
   const literally = { url_path: { path: literal } }
   if (grants) {
-    const rule = anyRule([plain, allOfPermissions([exactly, anyRule([not(has(READINGS.generous)), generously])])])
+    const rule = anyRule([
+      plain,
+      allOfPermissions([exactly, anyRule([not(has(REQUEST_METADATA_KEYS.generous)), generously])]),
+    ])
     return [isNormalized ? rule : allOfPermissions([rule, literally])]
   }
   const decoded = conditions.deniesDecoded
     ? [
-        allOfPermissions([not(has(READINGS.exact)), { url_path: { path: generous } }]),
-        reading([READINGS.exact], { string_match: generous }),
+        allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: generous } }]),
+        reading([REQUEST_METADATA_KEYS.exact], { string_match: generous }),
       ]
     : []
   return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
@@ -73,15 +76,15 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
 function headerRule(condition: HeaderCondition, grants: boolean): Permission {
   const string_match = stringMatch(condition)
   if (!string_match) return { header: headerMatch(condition) }
-  const key = READINGS.header(condition.Name)
+  const key = REQUEST_METADATA_KEYS.header(condition.Name)
   const plain = allOfPermissions([
-    not(has(key, READINGS.some)),
+    not(has(key, REQUEST_METADATA_KEYS.some)),
     { header: headerMatch({ ...condition, Invert: false }) },
   ])
   const ambiguous =
     grants === condition.Invert
-      ? reading([key, READINGS.some], { list_match: { one_of: { string_match } } })
-      : allOfPermissions(READINGS.every.map((field) => reading([key, field], { string_match })))
+      ? reading([key, REQUEST_METADATA_KEYS.some], { list_match: { one_of: { string_match } } })
+      : allOfPermissions(REQUEST_METADATA_KEYS.every.map((field) => reading([key, field], { string_match })))
   const matches = anyRule([plain, ambiguous])
   return condition.Invert ? not(matches) : matches
 }

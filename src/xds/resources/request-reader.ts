@@ -14,7 +14,7 @@ import type { HttpFilter } from './kinds.ts'
 export const REQUEST_READER = 'hanse.request_readings'
 
 /** Metadata keys. */
-export const READINGS = {
+export const REQUEST_METADATA_KEYS = {
   /** Set if the path is malformed, or the script has failed. */
   invalid: 'invalid',
   /** The key of the RFC 3986 normalized path. Set only if the path is ambiguous. */
@@ -58,7 +58,7 @@ export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const names = new Set(conditions.filter(({ Present }) => !Present).map(({ Name }) => Name.toLowerCase()))
   const headers = [...names]
     .sort()
-    .map((name) => `[${quoted(READINGS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
+    .map((name) => `[${quoted(REQUEST_METADATA_KEYS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
   const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}`
   return { name: REQUEST_READER, typed_config: typed(type, { default_source_code: { inline_string } }) }
 }
@@ -97,15 +97,15 @@ local function read_path(handle, target)
   local path = target:match("^[^?]*")
   if path:find("^/[%w/._~-]*$") and not path:find("/[/.]") then return end
   if not path:find('^/[!"$-~]*$') or path:find("%00", 1, true) or path:gsub("%%%x%x", ""):find("%", 1, true) then
-    return set(handle, "${READINGS.invalid}", true)
+    return set(handle, "${REQUEST_METADATA_KEYS.invalid}", true)
   end
   local escaped = path:gsub('["<>^\096{|}]', function(character) return ("%%%02X"):format(character:byte()) end)
   local exact = without_dots(decoded(escaped, "[A-Za-z0-9._~-]"))
   local generous = escaped
   for _ = 1, ${MAX_DECODINGS} do generous = decoded(generous, "[ -~]") end
   generous = without_dots((generous:gsub("\\", "/"):gsub(";[^/]*", ""):gsub("//+", "/")))
-  if exact ~= path or generous ~= path then set(handle, "${READINGS.exact}", exact) end
-  if generous ~= exact then set(handle, "${READINGS.generous}", generous) end
+  if exact ~= path or generous ~= path then set(handle, "${REQUEST_METADATA_KEYS.exact}", exact) end
+  if generous ~= exact then set(handle, "${REQUEST_METADATA_KEYS.generous}", generous) end
 end
 
 local SEQUENCES = {
@@ -135,7 +135,7 @@ local function read_header(handle, headers, key, name)
     add(values[index])
   end
   local joined = table.concat(values, ",")
-  local readings = { ${READINGS.some} = some }
+  local readings = { ${REQUEST_METADATA_KEYS.some} = some }
   if #some <= ${MAX_HEADER_VALUES} then
     for index = 0, ${MAX_HEADER_VALUES} do readings["every" .. index] = some[index] or joined end
   end
@@ -152,6 +152,6 @@ end
 
 function envoy_on_request(handle)
   -- Envoy lets a request continue when its script fails.
-  if not pcall(read, handle) then set(handle, "${READINGS.invalid}", true) end
+  if not pcall(read, handle) then set(handle, "${REQUEST_METADATA_KEYS.invalid}", true) end
 end
 `

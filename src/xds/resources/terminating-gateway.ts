@@ -14,12 +14,12 @@ import { loadBalancingConfig } from './clusters.ts'
 import { discoveryOf, dnsCluster, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
 import { singleClusterRoutes, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
-import { inboundManager } from './inbound-http.ts'
+import { inboundConnectionManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { sniListener } from './mesh-gateway.ts'
-import { instanceOutliers } from './outlier-detection.ts'
+import { instanceOutlierDetection } from './outlier-detection.ts'
 import { hashPolicies } from './routes.ts'
 import { originationSecrets, originationTls } from './terminating-gateway-tls.ts'
 import { downstreamTls, secretsOf } from './tls.ts'
@@ -84,7 +84,16 @@ function filtersOf(
   const { Name, Protocol: protocol } = service
   const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
   if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyWithRetries(statPrefix, { cluster })]
-  return [inboundManager({ statPrefix, protocol, routes: cluster, mesh: HTTP, access: service, forwardsCaller: true })]
+  return [
+    inboundConnectionManager({
+      statPrefix,
+      protocol,
+      routes: cluster,
+      mesh: HTTP,
+      access: service,
+      forwardsCaller: true,
+    }),
+  ]
 }
 
 /**
@@ -116,7 +125,7 @@ function clusterOf(
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
-    outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
+    outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
     ...http2Options(service.Protocol),
   }

@@ -7,7 +7,7 @@ import { type SidecarConfig, serviceSni, serviceSpiffeId, type TransparentUpstre
 import { destinationChains, destinationClusters, inspectors } from './destinations.ts'
 import { tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
-import { routesName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
+import { routeConfigName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { upstreamTls } from './tls.ts'
 import { addressOf, ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER, seconds } from './values.ts'
 
@@ -64,7 +64,7 @@ function upstreamChains(
   { Upstream, Addresses, InstanceAddresses }: TransparentUpstream,
 ): FilterChain[] {
   const { TrustDomain, Datacenter } = proxyConfig
-  const filter = upstreamFilter(Upstream, routesName(proxyConfig, Upstream))
+  const filter = upstreamFilter(Upstream, routeConfigName(proxyConfig, Upstream))
   const whole = { filter_chain_match: { prefix_ranges: prefixes(Addresses) }, filters: [filter] }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))

@@ -48,7 +48,9 @@ export const NO_TIMEOUTS: Message<'envoy.config.route.v3.RouteAction'> = { timeo
 export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' || protocol === 'grpc'
 
 /** Disables panic mode: unhealthy or unready instances never get traffic, even if no instance is healthy. */
-export const HEALTHY_ONLY: Pick<Cluster, 'common_lb_config'> = { common_lb_config: { healthy_panic_threshold: {} } }
+export const PANIC_MODE_DISABLED: Pick<Cluster, 'common_lb_config'> = {
+  common_lb_config: { healthy_panic_threshold: {} },
+}
 
 /** Balances connections exactly across Envoy's worker threads, if configured. */
 export const connectionBalance = (setting: unknown): Pick<Listener, 'connection_balance_config'> =>

@@ -8,7 +8,7 @@
  */
 import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
 import type { Filter, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { type Manager, managerOf, withChains } from '../resources/listener-settings.ts'
+import { connectionManagerOf, type Manager, withChains } from '../resources/listener-settings.ts'
 import { REQUEST_READER } from '../resources/request-reader.ts'
 import { ADS } from '../resources/values.ts'
 
@@ -22,7 +22,7 @@ export function withRouteRbac(resources: ProxyResources): ProxyResources {
   const listeners = resources.listeners.map((listener) => {
     let position = 0
     const toRds = (filter: Filter): Filter => {
-      const manager = managerOf(filter)
+      const manager = connectionManagerOf(filter)
       const rules = manager && rbacOverridesOf(manager)
       if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter

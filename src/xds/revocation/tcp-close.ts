@@ -18,7 +18,7 @@ import {
   type TerminatingGatewayConfig,
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { httpManager } from '../resources/http-manager.ts'
+import { httpConnectionManager } from '../resources/http-manager.ts'
 import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
@@ -166,7 +166,11 @@ const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener 
   name: REVOCATION_LISTENER,
   address,
   filter_chains: [
-    { filters: [httpManager({ statPrefix: REVOCATION_LISTENER, protocol: 'http', routes: REVOCATION_LISTENER })] },
+    {
+      filters: [
+        httpConnectionManager({ statPrefix: REVOCATION_LISTENER, protocol: 'http', routes: REVOCATION_LISTENER }),
+      ],
+    },
   ],
 })
 

@@ -9,7 +9,7 @@ import { ResourceEncoder } from '../encoder.ts'
 import { FAIL_CLOSED_POLICY } from '../fallback-policy.ts'
 import { readRequest, responseBytes } from '../wire.ts'
 
-export { httpManager } from '../../resources/http-manager.ts'
+export { httpConnectionManager } from '../../resources/http-manager.ts'
 export type { FilterChain, Route, RouteConfiguration } from '../../resources/kinds.ts'
 export { addressOf } from '../../resources/values.ts'
 
