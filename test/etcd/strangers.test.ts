@@ -132,7 +132,7 @@ test('a server that the other members would reject fails to start', async (conte
   const refused: readonly { settings: Settings; says: RegExp }[] = [
     {
       settings: { store: { etcd: { ...etcd, advertise_host: '127.0.0.2' } } },
-      says: /advertised at "127\.0\.0\.2": the certificate .* is not valid for that address/,
+      says: /advertised at "127\.0\.0\.2" \(.*\): the certificate .* is not valid for that address/,
     },
     {
       settings: tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul')),
@@ -140,7 +140,7 @@ test('a server that the other members would reject fails to start', async (conte
     },
     {
       settings: { tls: {}, store: { etcd: { ...etcd, advertise_host: 's1.example.com' } } },
-      says: /"s1\.example\.com": tls\.internal_rpc must set ca_file/,
+      says: /"s1\.example\.com" \(.*\): tls\.internal_rpc must set ca_file/,
     },
     {
       settings: { store: { etcd: { ...etcd, binary: '/bin/true' } } },
