@@ -11,7 +11,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { ConnectedProxies, loadXdsHandlers } from '#xds'
 import { type Datacenter, federation } from '../src/endpoints/testing/datacenters-fixture.ts'
@@ -151,7 +151,7 @@ const manyEntries = () =>
     const names = numbers(SERVICES).map((at) => `s${at}`)
     const put = (...entries: readonly object[]) =>
       datacenter.state.write((tx) => {
-        for (const entry of entries) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
+        for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
       })
     const resolver = (Name: string, seconds: number) => ({
       ...{ Kind: 'service-resolver', Name, ConnectTimeout: `${seconds}s` },

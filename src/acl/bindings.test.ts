@@ -12,7 +12,7 @@ import { BindTemplateError, fillTemplate, MAX_TEMPLATE_CHARACTERS } from './bind
 import { bindIdentity, type IdentitySchema, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 import { jwtIdentitySchema } from './jwt-config.ts'
 import { KUBERNETES_IDENTITY_SCHEMA } from './kubernetes-login.ts'
-import { loginDescription, loginToken } from './login-token.ts'
+import { buildLoginToken, loginDescription } from './login-token.ts'
 import { MemoryObjects, vector } from './testing/fixture.ts'
 
 const random = seededRandom(2)
@@ -171,7 +171,7 @@ test("JWT selectors can test for the presence of a claim, as Nomad's binding rul
   assert.deepEqual(login({ nomad_namespace: 'default' }), [undefined, 'web-role'])
 })
 
-test('loginToken() makes the recorded token', () => {
+test('buildLoginToken() makes the recorded token', () => {
   const { calls } = vector<{ calls: { method: string; response_body_hex: string }[] }>('rpc-cross-dc.json')
   const methods = calls.filter(({ method }) => method === 'ACL.AuthMethodSet')
   const method = decode(ACLAuthMethod, Buffer.from(methods[0]?.response_body_hex ?? '', 'hex'))
@@ -184,16 +184,16 @@ test('loginToken() makes the recorded token', () => {
     TemplatedPolicies: null,
   }
   const dependencies = { stored, random, wallMs }
-  const token = loginToken(method, links, { pod: 'default/x' }, dependencies)
+  const token = buildLoginToken(method, links, { pod: 'default/x' }, dependencies)
   assert.equal(token.Hash?.toString('hex'), '9d925e08df80e143a2e5f0472eb0007ac4c4a73086f5d8d1dcc27d6abc7ec69c')
   assert.equal(token.Description, 'token created via login: {"pod":"default/x"}')
   assert.deepEqual(
     [token.Local, token.AuthMethod, token.CreateTime, token.ExpirationTime],
     [false, 'jwt-global', '2026-11-23T08:50:52Z', '2026-11-23T09:50:52Z'],
   )
-  assert.equal(loginToken({ ...method, TokenLocality: '' }, links, null, dependencies).Local, true)
+  assert.equal(buildLoginToken({ ...method, TokenLocality: '' }, links, null, dependencies).Local, true)
   assert.equal(loginDescription(null), 'token created via login')
-  assert.throws(() => loginToken(method, links, { x: 'y'.repeat(600) }, dependencies), { code: 'LOGIN_INVALID' })
+  assert.throws(() => buildLoginToken(method, links, { x: 'y'.repeat(600) }, dependencies), { code: 'LOGIN_INVALID' })
 })
 
 test('fillTemplate() substitutes variables, preserves escapes, and reports the position of errors', () => {

@@ -28,7 +28,7 @@ export { policyHash, roleHash, tokenHash } from './hashes.ts'
 export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
-export { loginToken } from './login-token.ts'
+export { buildLoginToken } from './login-token.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
   checkBootstrapSecret,

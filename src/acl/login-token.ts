@@ -32,7 +32,7 @@ export interface LoginTokenDependencies {
  * @returns a global token if the method's TokenLocality is global, otherwise a local token
  * @throws HanseError LOGIN_INVALID
  */
-export function loginToken(
+export function buildLoginToken(
   method: ACLAuthMethod,
   links: LoginLinks,
   meta: Readonly<Record<string, string>> | null,

@@ -6,7 +6,7 @@ import type { Clock } from '#base'
 import type { TlsIdentity } from '#net'
 import { inspectEtcd } from '#store'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { etcdIdentity, memberTls } from './etcd/certificates.ts'
+import { memberTls, readExternalEtcdIdentity } from './etcd/certificates.ts'
 import { checkSocketUser } from './listeners.ts'
 import { loadIdentity } from './tls-files.ts'
 
@@ -39,7 +39,7 @@ export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): Config
   const names = connect.enableMeshGatewayWanFederation ? [suffix, `${nodeName}.${suffix}`] : []
   const server = loadIdentity(tls.internalRpc, names, clock)
   const https = loadIdentity(tls.https, [], clock)
-  if (store.kind === 'named-etcd') etcdIdentity(store)
+  if (store.kind === 'named-etcd') readExternalEtcdIdentity(store)
   if (store.kind === 'own-etcd') memberTls(config, store.advertiseHost || config.advertiseAddress, server)
   checkSocketUser(config)
   const grpc = ports.grpcTls < 0 ? undefined : loadIdentity(tls.grpc, [], clock)

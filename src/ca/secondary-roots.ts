@@ -31,7 +31,7 @@ function idOfAuthority(pem: string): string {
  *
  * @throws CA_BAD_STATE
  */
-export function checkedRoots(roots: RootsResponse): readonly CARoot[] {
+export function validateRoots(roots: RootsResponse): readonly CARoot[] {
   const rows = roots.Roots ?? []
   const bad = (reason: string) => caError('CA_BAD_STATE', { reason: `the primary's roots: ${reason}` })
   if (rows.length > 2 * MAX_ROOTS) throw bad(`there are more than ${2 * MAX_ROOTS} roots`)
@@ -69,7 +69,7 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
     const own = known?.Active || known?.RotatedOutAt !== ZERO_TIME ? known : undefined
     if (!authority) return row
     if (row.ID === authority.rootId) {
-      return signingRow(row, authority.signer.keyId, crossSignedOf(row, nowMs), authority.signer.certPem)
+      return signingRow(row, authority.signer.keyId, crossSignedCertificatesOf(row, nowMs), authority.signer.certPem)
     }
     return markRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
@@ -83,7 +83,7 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
 }
 
 /** Returns the unexpired cross-signed certificates that link other roots to the root in `row`. */
-export function crossSignedOf(row: CARoot, nowMs: number): readonly string[] {
+export function crossSignedCertificatesOf(row: CARoot, nowMs: number): readonly string[] {
   return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
 }
 

@@ -44,11 +44,11 @@ import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
 import {
   activeRootOf,
-  checkedRoots,
-  crossSignedOf,
+  crossSignedCertificatesOf,
   notAfterMs,
   type RootsResponse,
   rootOf,
+  validateRoots,
   withPublishedRoots,
 } from './secondary-roots.ts'
 
@@ -197,7 +197,7 @@ const CURVE_BITS: Readonly<Record<string, number>> = { secp224r1: 224, prime256v
 function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContext): Step<SecondaryCA> {
   let rows: readonly CARoot[]
   try {
-    rows = checkedRoots(roots)
+    rows = validateRoots(roots)
   } catch (error) {
     return { state, effects: [{ kind: 'log', level: 'error', text: messageOf(error) }] }
   }
@@ -307,7 +307,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
       return failed(state, INACTIVE_ROOT_ERROR, context)
     const authority = {
       signer,
-      chain: [...crossSignedOf(row, context.nowMs), signer.certPem],
+      chain: [...crossSignedCertificatesOf(row, context.nowMs), signer.certPem],
       rootId: row.ID,
       trustDomain,
     }

@@ -30,17 +30,20 @@ export function canReadCheckedInstance(permissions: SharedPermissions, { Node, S
  * Returns whether the token may see all, some or none of a node's records. A lookup by node ID counts as full access,
  * because IDs cannot be guessed.
  */
-export function nodeReadCoverage({ Node }: { readonly Node: string }, { allows }: SharedPermissions): ReadCoverage {
+export function aclReadCoverageForNode(
+  { Node }: { readonly Node: string },
+  { allows }: SharedPermissions,
+): ReadCoverage {
   return isUuid(Node) ? 'all' : allows.readCoverage('node', Node)
 }
 
 /** Returns whether the token may see the whole catalog (`all`) or only part of it (`some`). */
-export function catalogReadCoverage({ allows }: SharedPermissions): ReadCoverage {
+export function aclReadCoverageForCatalog({ allows }: SharedPermissions): ReadCoverage {
   return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
 }
 
 /** Returns whether the token may see all, some or none of a service's instances. */
-export function serviceReadCoverage(
+export function aclReadCoverageForService(
   { ServiceName }: { readonly ServiceName: string },
   { allows }: SharedPermissions,
 ): ReadCoverage {

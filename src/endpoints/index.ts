@@ -61,7 +61,7 @@ export {
   wasReplicated,
 } from './operator/known-primary.ts'
 export * as operator from './operator/operator.ts'
-export { ownData, summarizeLocallyCreatedData } from './operator/own-data.ts'
+export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/own-data.ts'
 export * as status from './operator/status.ts'
 export { TRUST_BUNDLES_PATH, TrustBundles } from './operator/trust-bundles.ts'
 export { AclPermissions, type AuthorizationContext, type FilteredReply, filterVisible } from './permissions.ts'

@@ -13,7 +13,7 @@ import { AclPermissions } from './permissions.ts'
 /**
  * Returns the permissions of an agent recovery token, or undefined for any other token.
  *
- * @param among - the set of recovery tokens to accept
+ * @param among - `tokens` accepts every recovery token; `ofFiles` excludes a token set through the HTTP API
  */
 export function recoveryPermissions(
   acl: AclPort,

@@ -12,8 +12,9 @@
  * with the down policy `allow` a flood of them would bypass ACLs. Lookups of unknown tokens are therefore queued,
  * separately from lookups of known tokens.
  *
- * If the primary has been replaced by a primary that this datacenter does not replicate from, known tokens also stay
- * valid and unknown tokens fail with "ACL not found": see primary-verifier.ts.
+ * If the primary is no longer the cluster that this datacenter replicates from (for example, it lost its data and
+ * started with a new store), known tokens also stay valid and unknown tokens fail with "ACL not found": see
+ * primary-verifier.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -247,8 +248,9 @@ export class TokenResolver {
     const ttlLifetime = (): Lifetime => ({ watch, refreshAtMs: clock.nowMs() + acl.tokenTtlMs, isHere })
     try {
       const wasGood = this.wasGood(secret)
-      // Verify the primary's identity now, because the leader may not have noticed yet that the primary was replaced. A
-      // primary that lost its data would reject the tokens of existing services and accept those of its new operators.
+      // Verify the primary's identity now, because the leader may not have noticed yet that the primary lost its data
+      // and started with a new store. Such a primary would reject the tokens of existing services and accept the tokens
+      // of its new operators.
       const response = await primaryVerifier.verifiedLookup(() => fetchFromPrimary(secret, wasGood), {
         wasGood,
         own: wasGood,

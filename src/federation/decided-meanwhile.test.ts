@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { FollowPrimaryRequest } from '#codec'
 import { configEntry, followPrimary } from '#endpoints'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -14,7 +14,7 @@ import { PrimaryIdentity } from './replication/primary-identity.ts'
 import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
-const denial = storedEntry(
+const denial = normalizeAndHashEntry(
   entryFromValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] }),
 )
 

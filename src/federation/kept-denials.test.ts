@@ -7,7 +7,7 @@ import { policyHash, roleHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, FollowPrimaryRequest } from '#codec'
 import { type AclPermissions, acl, followPrimary, seedAcls } from '#endpoints'
-import { entryFromValue, normalizeEntry, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry, normalizeEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -225,7 +225,7 @@ test('a wildcard deny intention is migrated even if the primary has different ex
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const intention = (Name: string, Source: string, Action: string) =>
-    storedEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
+    normalizeAndHashEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
   await dc1.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: id(1) }))
     tx.putConfigEntry(intention('web', 'shop', 'allow'))

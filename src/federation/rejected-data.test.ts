@@ -8,7 +8,7 @@ import { policyHash, roleHash, tokenHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLBindingRule, ACLPolicy, ACLRole, ACLToken, FollowPrimaryRequest } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -25,7 +25,7 @@ let dc1: Datacenter
 let dc2: Datacenter
 let copies: Replicators
 
-const entry = (value: object) => storedEntry(entryFromValue(value))
+const entry = (value: object) => normalizeAndHashEntry(entryFromValue(value))
 function policy(n: number, Name: string, Rules: string): ACLPolicy {
   const made = ACLPolicy.of({ ID: id(n), Name, Rules })
   return { ...made, Hash: policyHash(made) }

@@ -34,7 +34,7 @@ import { authorityOf } from './testing/ca-fixture.ts'
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const [REPLICATION, OPERATOR, SERVICE, POLICY] = [id(1), id(2), id(3), id(4)]
-/** Token of the untrusted party that bootstraps the empty primary. */
+/** Token of the untrusted party that bootstraps the primary after it lost its data and started with a new store. */
 const STRANGER = id(9)
 const MANAGEMENT = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
 

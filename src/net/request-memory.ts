@@ -9,7 +9,7 @@ import { netError } from './errors.ts'
 export const MAX_REQUEST_MEMORY_BYTES = 128 * 1024 * 1024
 
 /** A connection or stream whose request bytes are counted. */
-export interface RequestHolder {
+export interface RequestMemoryOwner {
   /**
    * Closes the connection or stream. Called when the budget is exceeded and this connection or stream uses the most
    * memory.
@@ -22,7 +22,7 @@ export interface RequestHolder {
  * memory.
  */
 export class RequestMemory {
-  readonly #bytes: SharedMemoryBudget<RequestHolder>
+  readonly #bytes: SharedMemoryBudget<RequestMemoryOwner>
   readonly #metrics: Metrics | undefined
 
   constructor(options: { readonly limitBytes?: number; readonly metrics?: Metrics } = {}) {
@@ -35,7 +35,7 @@ export class RequestMemory {
   }
 
   /** Records how many bytes a holder currently uses. */
-  hold(holder: RequestHolder, bytes: number): void {
+  hold(holder: RequestMemoryOwner, bytes: number): void {
     const evicted = this.#bytes.hold(holder, bytes)
     if (evicted === undefined) return
     this.#metrics?.count('hanse.server_port.memory_full')

@@ -13,7 +13,7 @@ import { type HanseError, messageOf, silentLogger } from '#base'
 import { codecError } from '#codec'
 import { netError, UnknownMethodError } from './errors.ts'
 import { LimitedLog } from './limited-log.ts'
-import type { RequestHolder, RequestMemory } from './request-memory.ts'
+import type { RequestMemory, RequestMemoryOwner } from './request-memory.ts'
 import {
   decodeRpcHeader,
   encodeResponseHeader,
@@ -71,7 +71,7 @@ export function serveRpcStream(stream: Duplex, handler: RpcHandler, options: Rpc
   new RpcStreamServer(stream, handler, options)
 }
 
-class RpcStreamServer implements RequestHolder {
+class RpcStreamServer implements RequestMemoryOwner {
   readonly #stream: Duplex
   readonly #handler: RpcHandler
   readonly #remote: RpcRemote

@@ -11,7 +11,7 @@ import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type Clock, type HanseError, systemClock, type Timer } from '#base'
 import { netError } from './errors.ts'
-import type { RequestHolder, RequestMemory } from './request-memory.ts'
+import type { RequestMemory, RequestMemoryOwner } from './request-memory.ts'
 import { stepYamux } from './yamux-core.ts'
 import { encodeFrameHeader, FLAG, FRAME, type FrameHeader, FrameParser, GO_AWAY } from './yamux-frame.ts'
 import {
@@ -70,7 +70,7 @@ interface WaitingWrite {
  * One end of a yamux session, which multiplexes streams over one connection. The session closes when the connection
  * closes.
  */
-export class YamuxSession implements RequestHolder {
+export class YamuxSession implements RequestMemoryOwner {
   readonly clock: Clock
   readonly #connection: Duplex
   readonly #options: YamuxSessionOptions

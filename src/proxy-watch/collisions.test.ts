@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ConfigEntryRequest, ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
 import { configEntry } from '#endpoints'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
@@ -43,7 +43,9 @@ async function datacenter(context: TestContext) {
     async store(...records: readonly (NodeService | object)[]) {
       for (const record of records) {
         await dc1.state.write((tx) =>
-          'ID' in record ? tx.putService(NODE, record) : tx.putConfigEntry(storedEntry(entryFromValue(record))),
+          'ID' in record
+            ? tx.putService(NODE, record)
+            : tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(record))),
         )
         while (await assignVirtualIps(dc1.state)) {}
       }

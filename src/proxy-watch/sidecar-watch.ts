@@ -13,12 +13,12 @@ import type { HealthCheck, NodeService } from '#codec'
 import {
   applicationId,
   type BuiltUpstream,
-  collectorQuery,
   exposesChecks,
   type ResolvedCluster,
   type SidecarConfig,
   sidecarClusters,
   sidecarConfigWithoutClusters,
+  telemetryCollectorQuery,
   type UpstreamContext,
   type UpstreamQuery,
 } from '#mesh'
@@ -108,7 +108,7 @@ export class SidecarWatch {
 
   async #collectorOf(context: UpstreamContext): Promise<BuiltUpstream | undefined> {
     const { trustDomain, proxy, defaults } = context
-    const question = this.#collectorQuery.get([trustDomain, proxy, defaults], () => collectorQuery(context))
+    const question = this.#collectorQuery.get([trustDomain, proxy, defaults], () => telemetryCollectorQuery(context))
     if (question) this.#collector ??= new UpstreamWatch(this.#factory)
     const [collector] = (await this.#collector?.build(question ? [question] : [])) ?? []
     return collector

@@ -25,8 +25,8 @@ import {
   chainQuery,
   type EntrySource,
   gatewayDatacenters,
-  gatewayOf,
   isPlaceholderChain,
+  meshGatewayModeOf,
   placeholderChain,
   type ResolvedUpstream,
   type UpstreamQuery,
@@ -128,7 +128,7 @@ export class UpstreamWatch {
         .of(query.listener.Name, () => new Memo())
         .get([query, chain], () => upstreamOf(query, chain))
       const isPending = (target: DiscoveryTarget) =>
-        gatewayOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
+        meshGatewayModeOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
       const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
       return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
@@ -147,7 +147,7 @@ export class UpstreamWatch {
   async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here
     const direct = new Map(
-      targets.flatMap((target) => (gatewayOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
+      targets.flatMap((target) => (meshGatewayModeOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
     )
     this.#instances.keepOnly(direct.keys())
     this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {

@@ -1,5 +1,5 @@
 /**
- * Memoization and watch primitives for proxy configs. Each value is cached until one of its inputs changes or the state
+ * Memoization and watch primitives for proxy configs. Each value is cached until a watched input changes or the state
  * that it read is modified, so a change recomputes only the values that depend on it.
  *
  * Inputs are compared by identity: records from the state and memoized values keep their object identity while they are

@@ -3,7 +3,7 @@
  * sidecar proxies one service's connections over mTLS and enforces intentions.
  */
 
-export { gatewayFeed } from './gateway/gateway-feed.ts'
+export { createGatewayConfigSource } from './gateway/gateway-feed.ts'
 export { GatewayRegistration, gatewayDefinition } from './gateway/gateway-registration.ts'
 export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'

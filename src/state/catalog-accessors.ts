@@ -17,7 +17,7 @@ import {
   virtualIpRecordKey,
 } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
-import { firstPart } from './keys.ts'
+import { firstKeySegment } from './keys.ts'
 import { serializeTableWrites, type WritePlan } from './plan.ts'
 import {
   invalidateSessionsOfCheck,
@@ -160,7 +160,7 @@ export function catalogReads(source: ReadSource): CatalogReads {
 function withNodes(tables: Tables, rows: SortedRows<Row<NodeService>> | undefined): readonly ServiceInstance[] {
   return (
     rows?.map((row) => {
-      const node = tables.nodes.get(firstPart(row.key))?.value
+      const node = tables.nodes.get(firstKeySegment(row.key))?.value
       return node && { node, service: row.value }
     }) ?? []
   )

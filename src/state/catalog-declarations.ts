@@ -14,7 +14,7 @@ import {
   ServiceConnect,
   ServiceVirtualIp,
 } from '#codec'
-import { firstPart, joinKey, rawKey } from './keys.ts'
+import { firstKeySegment, joinKey, rawKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const nodeKey = (name: string): string => joinKey('nodes', foldCase(name))
@@ -51,9 +51,9 @@ function connectTarget(service: NodeService): readonly string[] {
 export const servicesTable: TableDeclaration<NodeService> = {
   name: 'services',
   schema: NodeService,
-  matchesKey: (service, key) => rawKey(firstPart(key), service.ID) === key,
+  matchesKey: (service, key) => rawKey(firstKeySegment(key), service.ID) === key,
   indexes: {
-    node: { of: (_, key) => [firstPart(key)] },
+    node: { of: (_, key) => [firstKeySegment(key)] },
     // The `name` watch topic fires on changes to a service's instances and their nodes. The `health` and
     // `connectHealth` topics also fire on changes to the instances' checks.
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
@@ -63,7 +63,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
     // which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
   },
-  slots: (key) => [`services.node:${firstPart(key)}`],
+  slots: (key) => [`services.node:${firstKeySegment(key)}`],
   compact: (service) => {
     const proxy = compacted(ConnectProxyConfig, service.Proxy, NO_PROXY)
     const connect = compacted(ServiceConnect, service.Connect, NO_CONNECT)
@@ -84,15 +84,15 @@ export const checksTable: TableDeclaration<HealthCheck> = {
   schema: HealthCheck,
   matchesKey: (check, key) => rawKey(foldCase(check.Node), check.CheckID) === key,
   indexes: {
-    node: { of: (_, key) => [firstPart(key)] },
+    node: { of: (_, key) => [firstKeySegment(key)] },
     instance: {
-      of: ({ ServiceID }, key) => [rawKey(firstPart(key), ServiceID)],
-      slot: (instance) => `checks.node:${firstPart(instance)}`,
+      of: ({ ServiceID }, key) => [rawKey(firstKeySegment(key), ServiceID)],
+      slot: (instance) => `checks.node:${firstKeySegment(instance)}`,
     },
     service: { of: ({ ServiceName }) => (ServiceName === '' ? [] : [foldCase(ServiceName)]) },
     state: { of: ({ Status }) => [Status] },
   },
-  slots: (key) => [`checks.node:${firstPart(key)}`],
+  slots: (key) => [`checks.node:${firstKeySegment(key)}`],
   compact: (check) => {
     const definition = compacted(HealthCheckDefinition, check.Definition, NO_DEFINITION)
     return definition === check.Definition ? check : { ...check, Definition: definition }
@@ -104,7 +104,7 @@ export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
   schema: NodeCoordinate,
   matchesKey: (coordinate, key) => rawKey(foldCase(coordinate.Node), coordinate.Segment) === key,
   indexes: {
-    node: { of: (_, key) => [firstPart(key)] },
+    node: { of: (_, key) => [firstKeySegment(key)] },
   },
 }
 

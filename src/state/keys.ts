@@ -29,7 +29,7 @@ export function rawKey(first = '', ...others: readonly string[]): string {
  * Returns the part of a key before the first NUL. In the key of a service, check or coordinate, that part is the node
  * name.
  */
-export function firstPart(key: string): string {
+export function firstKeySegment(key: string): string {
   const end = key.indexOf(SEPARATOR)
   return end === -1 ? key : key.slice(0, end)
 }

@@ -15,7 +15,7 @@ import { configEntryName, ServiceIntentions } from '#codec'
 import type { StoredRecord, Write } from '#store'
 import { checksTable, coordinatesTable, nodesTable } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { firstPart, rawKey } from './keys.ts'
+import { firstKeySegment, rawKey } from './keys.ts'
 import { intersectIntentions } from './merged-intentions.ts'
 import type { Migration, MigrationPlan, RenamedRecord } from './migration.ts'
 import { createIndexOf, decodeRecord, encodeRecord } from './records.ts'
@@ -38,7 +38,7 @@ function parseKey(key: string): KeyParts | undefined {
   const [table, name] = [key.slice(0, slash), key.slice(slash + 1)]
   if (table === configEntriesTable.name) return { table, owner: name, rest: '' }
   if (!NODE_TABLES.has(table)) return undefined
-  const owner = firstPart(name)
+  const owner = firstKeySegment(name)
   return { table, owner, rest: name.slice(owner.length) }
 }
 
@@ -109,7 +109,7 @@ export const finalSigmaMigration: Migration = {
 const keyWith = ({ table, owner, rest }: KeyParts, suffix: string) => `${table}/${foldCase(owner + suffix)}${rest}`
 
 function renamedTo(place: KeyParts, from: string, suffix: string): RenamedRecord {
-  return { what: isNode(place) ? 'node' : firstPart(place.owner), from, to: from + suffix }
+  return { what: isNode(place) ? 'node' : firstKeySegment(place.owner), from, to: from + suffix }
 }
 
 /**
@@ -123,7 +123,7 @@ function limitIntentions(
 ): MigrationPlan {
   const steps: Write[][] = []
   const renamed: RenamedRecord[] = []
-  const intentions = named.filter(({ place }) => firstPart(place.owner) === 'service-intentions')
+  const intentions = named.filter(({ place }) => firstKeySegment(place.owner) === 'service-intentions')
   const losers = intentions.filter(({ place }) => suffixOf(place) !== '')
   const winners = intentions.filter(({ place }) => suffixOf(place) === '')
   for (const { place, record } of winners) {

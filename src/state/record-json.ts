@@ -7,7 +7,7 @@
  */
 import type { KeyValueRecord } from '#store'
 import { decodeHeader, HEADER_KEY } from './index-base.ts'
-import { firstPart } from './keys.ts'
+import { firstKeySegment } from './keys.ts'
 import { Tables } from './tables.ts'
 
 const HIDDEN = '<hidden>'
@@ -46,6 +46,6 @@ export class RecordJson {
     if (record === undefined) return { Key: key, Bytes: value.byteLength }
     // A service record does not contain its node name, so take it from the key.
     const [table = '', rest = ''] = key.split(/\/(.*)/s, 2)
-    return table === 'services' ? { Node: firstPart(rest), Service: record } : record
+    return table === 'services' ? { Node: firstKeySegment(rest), Service: record } : record
   }
 }

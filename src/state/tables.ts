@@ -48,7 +48,7 @@ import {
   virtualIpsTable,
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { copySuffix, firstPart, sortKeyOf } from './keys.ts'
+import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
 import {
   autopilotTable,
@@ -217,7 +217,7 @@ export class Tables {
   }
 
   #checked({ key, value }: Row<HealthCheck>): readonly Row<NodeService>[] {
-    const node = firstPart(key)
+    const node = firstKeySegment(key)
     if (value.ServiceID === '') return this.#onNode(node)
     const row = this.services.get(serviceKey(node, value.ServiceID))
     return row ? [row] : []
@@ -228,7 +228,7 @@ export class Tables {
    * included too.
    */
   #lastChange(row: Row<NodeService>, list: string): number {
-    const node = firstPart(row.key)
+    const node = firstKeySegment(row.key)
     const shown = [row.revision + this.base]
     if (WITH_NODE.includes(list)) shown.push(this.nodes.get(node)?.value.ModifyIndex ?? 0)
     if (WITH_CHECKS.includes(list)) {
@@ -322,7 +322,7 @@ export class Tables {
     this.nodes.flushTentative()
     this.checks.flushTentative()
     if (row.instance) return row.instance
-    const nodeKey = firstPart(row.key)
+    const nodeKey = firstKeySegment(row.key)
     const node = this.nodes.get(nodeKey)?.value
     if (node === undefined) return undefined
     const checks = this.checksOf(nodeKey, row.value.ID)

@@ -4,7 +4,7 @@
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
-import { gatewayOf } from '#mesh'
+import { meshGatewayModeOf } from '#mesh'
 import { failedQueryHop, startCommand } from './diagnose-service.ts'
 import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
@@ -107,7 +107,7 @@ export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: Targ
     ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
   const mode =
-    target.MeshGateway.Mode === '' && isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : gatewayOf(target, datacenter)
+    target.MeshGateway.Mode === '' && isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : meshGatewayModeOf(target, datacenter)
   if (mode === 'none') {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'

@@ -11,7 +11,7 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { connectCa, federationState, health, intention } from '#endpoints'
-import { isL7Protocol, routedNode } from '#mesh'
+import { applyChainRouter, isL7Protocol } from '#mesh'
 import { gatherChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
@@ -66,7 +66,7 @@ export function routedClusters(
   { request }: Pick<CallQuery, 'request'>,
 ): readonly RoutedCluster[] {
   const nodes = chain.Nodes ?? {}
-  const start = isL7Protocol(chain.Protocol) ? routedNode(chain, request).node : chain.StartNode
+  const start = isL7Protocol(chain.Protocol) ? applyChainRouter(chain, request).node : chain.StartNode
   const splits = nodes[start]?.Splits?.flatMap((split) => (split && split.Weight > 0 ? [split] : []))
   const ends = splits?.toSorted((one, other) => other.Weight - one.Weight).map(({ NextNode }) => NextNode) ?? [start]
   return [...new Set(ends)].slice(0, MAX_CLUSTERS).flatMap((end) => {

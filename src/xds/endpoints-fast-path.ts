@@ -8,7 +8,7 @@ import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
 import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
 import { allUpstreams } from './resources/outbound.ts'
-import { outlierInputs, targetOutlierDetection } from './resources/outlier-detection.ts'
+import { outlierDetectionInputs, targetOutlierDetection } from './resources/outlier-detection.ts'
 
 /** The EDS resources that were generated from a proxy config. */
 export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
@@ -53,7 +53,10 @@ const sameOutlierInputs = new IdentityMemo<boolean>()
 
 /** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */
 function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluster, now: ResolvedCluster): boolean {
-  if (sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierInputs(old), outlierInputs(now)))) return true
+  if (
+    sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierDetectionInputs(old), outlierDetectionInputs(now)))
+  )
+    return true
   const upstream = upstreamOfCluster(allUpstreams(proxyConfig), now.Name)
   const outliers = (cluster: ResolvedCluster) =>
     upstream && targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)

@@ -27,7 +27,7 @@ export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): 
  * Returns the resources without access logs, tracing and optional extensions, none of which affect security. These
  * resources are the fallback after a NACK, because one of the omitted features may have caused the NACK.
  */
-export function plainResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
+export function fallbackResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   const settings = {
     accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
     maxHeadersKb: maxHeadersKb(proxyConfig),

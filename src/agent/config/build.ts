@@ -17,7 +17,7 @@ import {
 } from './build-network.ts'
 import { buildStore } from './build-store.ts'
 import { buildTls } from './build-tls.ts'
-import { checkBodies, serviceBodies } from './definitions.ts'
+import { checkRegistrationBodies, serviceRegistrationBodies } from './definitions.ts'
 import { buildConfigEntries } from './entries.ts'
 import type { ConfigProblems } from './errors.ts'
 import type { Machine } from './files.ts'
@@ -155,8 +155,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     agentTlsForChecks: reader.bool('enable_agent_tls_for_checks'),
     acl: buildAcl(reader),
 
-    services: serviceBodies(tree, problems),
-    checks: checkBodies(tree, problems),
+    services: serviceRegistrationBodies(tree, problems),
+    checks: checkRegistrationBodies(tree, problems),
     watches: buildWatches(tree, problems),
     configEntries: buildConfigEntries(reader, problems),
   }

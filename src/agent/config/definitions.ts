@@ -106,7 +106,7 @@ function withUsableChecks(service: Tree, problems: ConfigProblems): Tree {
 const isTree = (value: TreeValue | undefined): value is Tree => typeof value === 'object' && !Array.isArray(value)
 
 /** Returns the request bodies for `service` and `services`. Errors are added to `problems`. */
-export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefinitionBody[] {
+export function serviceRegistrationBodies(tree: Tree, problems: ConfigProblems): ServiceDefinitionBody[] {
   const seen = new Map<string, string>()
   return [...trees(tree['service']), ...trees(tree['services'])].map((service) => {
     const { name, id, port } = service
@@ -132,7 +132,7 @@ export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefi
 }
 
 /** Returns the request bodies for `check` and `checks`. Errors are added to `problems`. */
-export function checkBodies(tree: Tree, problems: ConfigProblems): CheckDefinitionBody[] {
+export function checkRegistrationBodies(tree: Tree, problems: ConfigProblems): CheckDefinitionBody[] {
   return withoutScripts([...trees(tree['check']), ...trees(tree['checks'])], problems).map((check) => {
     const hasName = ['name', 'id', 'check_id'].some((key) => typeof check[key] === 'string' && check[key] !== '')
     if (!hasName) {

@@ -4,7 +4,7 @@
  */
 import { messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
-import { entryFromValue, storedEntry, validateEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 
@@ -27,7 +27,7 @@ export function buildConfigEntries(reader: TreeReader, problems: ConfigProblems)
   return list.flatMap((value, index) => {
     try {
       const entry = entryFromValue(value)
-      validateEntry(storedEntry(entry))
+      validateEntry(normalizeAndHashEntry(entry))
       return [entry]
     } catch (error) {
       return fault(`config entry ${index + 1}: ${messageOf(error)}`)

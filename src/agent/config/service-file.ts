@@ -2,7 +2,7 @@
  * Reads service definitions from configuration files, for `hanse services register FILE` and `deregister FILE`.
  */
 import { decodeTree } from './decode.ts'
-import { type ServiceDefinitionBody, serviceBodies } from './definitions.ts'
+import { type ServiceDefinitionBody, serviceRegistrationBodies } from './definitions.ts'
 import { ConfigProblems } from './errors.ts'
 import { readSources } from './files.ts'
 import { CONFIG_KEYS } from './keys.ts'
@@ -61,7 +61,7 @@ export function readServiceFiles(paths: readonly string[]): {
       )
     }
   }
-  const services = serviceBodies(tree, problems)
+  const services = serviceRegistrationBodies(tree, problems)
   problems.throwAny()
   return { services, warnings }
 }

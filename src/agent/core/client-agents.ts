@@ -16,7 +16,7 @@ import type { CoreOptions } from './options.ts'
  * Returns the settings with which the RPC port verifies client agents' certificates, or undefined if auto-encrypt is
  * disabled.
  */
-export function clientAgentsOf(
+export function clientAgentVerificationOf(
   { config }: CoreOptions,
   state: () => State | undefined,
   serve: ClientAgents['serve'],

@@ -26,7 +26,7 @@ import {
 } from '#net'
 import type { State } from '#state'
 import type { Drain } from '../drain.ts'
-import { clientAgentsOf } from './client-agents.ts'
+import { clientAgentVerificationOf } from './client-agents.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Maximum RPCs started per event-loop tick, across all clients. */
@@ -123,7 +123,7 @@ export async function listen(
     log,
     metrics,
     accepting: () => parts.endpoints !== undefined && !drain.over,
-    clientAgents: clientAgentsOf(
+    clientAgents: clientAgentVerificationOf(
       options,
       () => parts.state,
       (stream, info) => serveCalls(stream, info, UNCERTIFIED_AGENT_CALL_LIMITS),

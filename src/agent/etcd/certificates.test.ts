@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { HanseError, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { loadConfig } from '../config/load.ts'
-import { memberIdentity, memberTls, serverNameOf } from './certificates.ts'
+import { createEtcdIdentityGetter, memberTls, serverNameOf } from './certificates.ts'
 
 const dependencies = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
@@ -110,9 +110,9 @@ for (const { what, host, config: given, shown, says } of REFUSED) {
   })
 }
 
-test('memberIdentity() returns the same object until the certificate changes', () => {
+test('createEtcdIdentityGetter() returns the same object until the certificate changes', () => {
   let shown: ReturnType<typeof identity> | undefined
-  const current = memberIdentity(() => shown, name)
+  const current = createEtcdIdentityGetter(() => shown, name)
   assert.equal(current(), undefined)
   shown = identity([name], [])
   const first = current()

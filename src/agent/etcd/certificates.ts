@@ -54,7 +54,7 @@ export function memberTls(
 }
 
 /** Returns a getter for this server's etcd client identity, memoized until the certificate changes. */
-export function memberIdentity(
+export function createEtcdIdentityGetter(
   identity: () => TlsIdentity | undefined,
   serverName: string,
 ): () => EtcdIdentity | undefined {
@@ -72,7 +72,9 @@ export function memberIdentity(
 }
 
 /** Reads the client identity for an external etcd. @throws TLS_FILE_UNREADABLE, X509_ codes of #codec */
-export function etcdIdentity(store: Extract<StoreConfig, { kind: 'named-etcd' }>): EtcdIdentity | undefined {
+export function readExternalEtcdIdentity(
+  store: Extract<StoreConfig, { kind: 'named-etcd' }>,
+): EtcdIdentity | undefined {
   const { caFile, certFile, keyFile, serverName } = store
   const pem = (setting: string, path: string) => Buffer.from(readTlsFile(setting, path))
   // Parse the key first: for a passphrase-protected key, Node would report only that an operation was cancelled.

@@ -1,7 +1,7 @@
 /**
- * The managed etcd member that is co-located with a server. For high availability, the member forms a cluster with the
- * members of the datacenter's other servers. The member is supervised while the server runs, and removed when the
- * server leaves.
+ * Managed etcd: the co-located etcd member that runs next to a server. For high availability, the member forms a
+ * cluster with the members of the datacenter's other servers. The member is supervised while the server runs, and
+ * removed when the server leaves.
  *
  * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
  * record.ts persists the member's identity.
@@ -22,7 +22,7 @@ import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { awaitBootstrapDecision } from './agreement.ts'
 import type { BootstrapDecision, InitialMember } from './bootstrap.ts'
-import { memberIdentity, memberTls, serverNameOf } from './certificates.ts'
+import { createEtcdIdentityGetter, memberTls, serverNameOf } from './certificates.ts'
 import { becomeVoter, joinEtcdCluster, rejectClonedMember } from './joining.ts'
 import { EtcdMembers } from './members.ts'
 import { EtcdPeers } from './peers.ts'
@@ -93,7 +93,7 @@ export class ManagedEtcd {
     this.#directory = new EtcdDirectory(dataDir)
     const own = { clientUrl: this.#clientUrl, peerUrl }
     this.#peers = new EtcdPeers({ own, datacenter: config.datacenter }, dependencies)
-    this.identity = memberIdentity(identity, serverNameOf(config))
+    this.identity = createEtcdIdentityGetter(identity, serverNameOf(config))
     this.#membership = new EtcdMembership({ endpoints: [this.#clientUrl], identity: this.identity, clock, random })
     this.members = new EtcdMembers(this.#clientUrl, { membership: this.#membership, clock, log })
     this.#upkeep = new EtcdMaintenance({

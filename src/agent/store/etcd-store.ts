@@ -4,7 +4,7 @@
  */
 import { aborted, type Logger } from '#base'
 import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
-import { etcdIdentity } from '../etcd/certificates.ts'
+import { readExternalEtcdIdentity } from '../etcd/certificates.ts'
 import { ManagedEtcd } from '../etcd/managed-etcd.ts'
 import { moveToEtcd } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
@@ -13,12 +13,12 @@ import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOption
 export async function openExternalEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
   const { store } = options.config
   if (store.kind !== 'named-etcd') throw new Error('no external etcd is configured')
-  let identity = etcdIdentity(store)
+  let identity = readExternalEtcdIdentity(store)
   const common = etcdOptions(store.prefix, options, dependencies)
   common.log.info('opening the store in etcd', { endpoints: store.endpoints.join(','), prefix: store.prefix })
   const engine = await unlessAborted(dependencies.signal, openEtcd({ ...common, ...store, identity: () => identity }))
   const renew = () => {
-    const fresh = etcdIdentity(store)
+    const fresh = readExternalEtcdIdentity(store)
     return () => {
       identity = fresh
     }

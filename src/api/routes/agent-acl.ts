@@ -28,7 +28,7 @@ export function requestPermissions(
  * Returns the call options for an operation that the recovery token may use. With that token, the call runs as an
  * internal call of the server and bypasses ACLs. The token is never forwarded, and is invalid for other datacenters.
  *
- * @param among - the set of recovery tokens to accept
+ * @param among - `ofFiles` accepts only recovery tokens from configuration files, not one set through the HTTP API
  */
 export function callOptionsAcceptingRecoveryToken(
   { endpoints }: RouteContext,

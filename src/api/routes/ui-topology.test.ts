@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, ServiceSpecificRequest, Upstream } from '#codec'
 import { internal } from '#endpoints'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
@@ -49,7 +49,7 @@ before(async () => {
       { Kind: 'service-defaults', Name: 'web', Protocol: 'http' },
       { Kind: 'service-intentions', Name: 'web', Sources },
     ]
-    for (const entry of entries) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
+    for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
   })
 })
 after(async () => {
@@ -80,6 +80,6 @@ test('Internal.ServiceTopology lists local upstreams, and Internal.IntentionUpst
   assert.deepEqual(await callable(), ['api', 'web'])
   const Sources = [{ Name: '*', Action: 'deny', Precedence: 8, Type: 'consul' }]
   const denied = entryFromValue({ Kind: 'service-intentions', Name: 'web', Sources })
-  await state.write((tx) => tx.putConfigEntry(storedEntry(denied)))
+  await state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(denied)))
   assert.deepEqual(await callable(), ['api'])
 })

@@ -1,7 +1,7 @@
 /** `hanse connect proxy -gateway=mesh`: runs the mesh gateway. */
 import { aborted, formatHostPort, Metrics, systemClock, systemRandom } from '#base'
 import { LoginClient } from '#client'
-import { GatewayRegistration, gatewayFeed, MeshGateway, reportTraffic } from '#proxy'
+import { createGatewayConfigSource, GatewayRegistration, MeshGateway, reportTraffic } from '#proxy'
 import { longRunningClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
@@ -30,7 +30,7 @@ export async function runGateway(context: CommandContext): Promise<number> {
     alsoAt,
     whenAvailable,
     ownAddresses: [lan, wan],
-    source: gatewayFeed(service, client, { clock: systemClock }),
+    source: createGatewayConfigSource(service, client, { clock: systemClock }),
     clock: systemClock,
     log,
     metrics: new Metrics(),

@@ -6,9 +6,9 @@
  */
 
 /** Maximum input length in characters. Far above any real configuration; the store's largest entry is 512 KB. */
-export const MAX_TEXT_CHARACTERS = 4 * 1024 * 1024
+export const MAX_DOCUMENT_CHARACTERS = 4 * 1024 * 1024
 /** Maximum number of values of any type in one HCL or JSON document. An ACL rule counts as two values. */
-export const MAX_TEXT_VALUES = 500_000
+export const MAX_DOCUMENT_VALUES = 500_000
 
 /** A parsed configuration value. Integers above 2^53 lose precision, as with JSON.parse. */
 export type TextValue = string | number | boolean | null | TextValue[] | TextObject

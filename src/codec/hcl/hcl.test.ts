@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { MAX_TEXT_DEPTH, parseHcl } from './hcl.ts'
-import { isTextObject, MAX_TEXT_CHARACTERS, type Position } from './hcl-positions.ts'
+import { MAX_DOCUMENT_DEPTH, parseHcl } from './hcl.ts'
+import { isTextObject, MAX_DOCUMENT_CHARACTERS, type Position } from './hcl-positions.ts'
 
 const source = { file: 'server.hcl' }
 const parse = (text: string) => parseHcl(text, source)
@@ -119,11 +119,11 @@ test('parseHcl() reports file, line, column and what it expected', () => {
 })
 
 test('parseHcl() rejects texts that are too long or too deeply nested', () => {
-  assert.equal(fault(' '.repeat(MAX_TEXT_CHARACTERS + 1)).code, 'TEXT_TOO_LARGE')
+  assert.equal(fault(' '.repeat(MAX_DOCUMENT_CHARACTERS + 1)).code, 'TEXT_TOO_LARGE')
   assert.match(fault(`a = ${'['.repeat(100_000)}`).message, /nested deeper than 100 levels/)
   assert.match(fault('a {'.repeat(100_000)).message, /nested deeper/)
   assert.match(fault(`a ${'"b" '.repeat(1000)} { }`).message, /nested deeper/)
-  assert.ok(parse(`a = ${'['.repeat(MAX_TEXT_DEPTH)}${']'.repeat(MAX_TEXT_DEPTH)}`))
+  assert.ok(parse(`a = ${'['.repeat(MAX_DOCUMENT_DEPTH)}${']'.repeat(MAX_DOCUMENT_DEPTH)}`))
 })
 
 test('parseHcl() reads a block repeated two hundred thousand times', () => {

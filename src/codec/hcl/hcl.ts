@@ -11,8 +11,8 @@ import { textError } from './hcl-errors.ts'
 import {
   getOwnProperty,
   isTextObject,
-  MAX_TEXT_CHARACTERS,
-  MAX_TEXT_VALUES,
+  MAX_DOCUMENT_CHARACTERS,
+  MAX_DOCUMENT_VALUES,
   setOwnProperty,
   type TextObject,
   type TextSource,
@@ -21,7 +21,7 @@ import {
 import { HclScanner, HclSyntaxError, type Token, type TokenType } from './hcl-scanner.ts'
 
 /** Maximum nesting depth of objects and lists. */
-export const MAX_TEXT_DEPTH = 100
+export const MAX_DOCUMENT_DEPTH = 100
 
 /**
  * Parses HCL 1, in its own syntax or in JSON.
@@ -34,8 +34,8 @@ export function parseHcl(text: string, source: TextSource): TextObject {
     const value = parseJson(text, source)
     return isTextObject(value) ? value : {}
   }
-  if (text.length > MAX_TEXT_CHARACTERS) {
-    throw textError('TEXT_TOO_LARGE', { file: source.file, size: text.length, limit: MAX_TEXT_CHARACTERS })
+  if (text.length > MAX_DOCUMENT_CHARACTERS) {
+    throw textError('TEXT_TOO_LARGE', { file: source.file, size: text.length, limit: MAX_DOCUMENT_CHARACTERS })
   }
   try {
     return new HclParser(text, source).parse()
@@ -178,11 +178,11 @@ class HclParser {
 
   #enter(levels: number): void {
     this.#depth += levels
-    if (this.#depth > MAX_TEXT_DEPTH) this.#fail(`nested deeper than ${MAX_TEXT_DEPTH} levels`)
+    if (this.#depth > MAX_DOCUMENT_DEPTH) this.#fail(`nested deeper than ${MAX_DOCUMENT_DEPTH} levels`)
   }
 
   #count(): void {
-    if (++this.#values > MAX_TEXT_VALUES) this.#fail(`more than ${MAX_TEXT_VALUES} values`)
+    if (++this.#values > MAX_DOCUMENT_VALUES) this.#fail(`more than ${MAX_DOCUMENT_VALUES} values`)
   }
 
   #advance(): Token {

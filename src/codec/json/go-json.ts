@@ -8,8 +8,8 @@
 
 import { textError } from '../hcl/hcl-errors.ts'
 import {
-  MAX_TEXT_CHARACTERS,
-  MAX_TEXT_VALUES,
+  MAX_DOCUMENT_CHARACTERS,
+  MAX_DOCUMENT_VALUES,
   positionAt,
   type TextSource,
   type TextValue,
@@ -210,8 +210,8 @@ function isWithinObjectLimit(text: string, limit: number): boolean {
  */
 export function parseJson(text: string, source: TextSource): TextValue {
   const body = text.charCodeAt(0) === 0xfeff ? text.slice(1) : text
-  if (body.length > MAX_TEXT_CHARACTERS) {
-    throw textError('TEXT_TOO_LARGE', { file: source.file, size: body.length, limit: MAX_TEXT_CHARACTERS })
+  if (body.length > MAX_DOCUMENT_CHARACTERS) {
+    throw textError('TEXT_TOO_LARGE', { file: source.file, size: body.length, limit: MAX_DOCUMENT_CHARACTERS })
   }
   try {
     return withoutBigInt(
@@ -219,7 +219,7 @@ export function parseJson(text: string, source: TextSource): TextValue {
         empty: 'the text is empty',
         truncated: 'unexpected end of JSON input',
         bigIntegers: false,
-        maxObjects: MAX_TEXT_VALUES,
+        maxObjects: MAX_DOCUMENT_VALUES,
         notePlace: source.notePlace,
         noteRepeat: source.noteRepeat,
       }),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_TEXT_VALUES } from '../hcl/hcl-positions.ts'
+import { MAX_DOCUMENT_VALUES } from '../hcl/hcl-positions.ts'
 import {
   any,
   decode,
@@ -83,6 +83,6 @@ test('a JSON body holds a bounded number of objects and lists, unless the limit 
 test('an HCL text holds a bounded number of values', () => {
   const source = { file: 'rules' }
   const refused = { code: 'HCL_SYNTAX', message: /more than 500000 values/ }
-  assert.throws(() => parseHcl('a{}'.repeat(MAX_TEXT_VALUES + 1), source), refused)
-  assert.throws(() => parseHcl(`a=[${'0,'.repeat(MAX_TEXT_VALUES)}]`, source), refused)
+  assert.throws(() => parseHcl('a{}'.repeat(MAX_DOCUMENT_VALUES + 1), source), refused)
+  assert.throws(() => parseHcl(`a=[${'0,'.repeat(MAX_DOCUMENT_VALUES)}]`, source), refused)
 })

@@ -37,12 +37,12 @@ import type { CallState } from '../acl-preconditions.ts'
 import { checkCasIndex } from '../check-and-set.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import {
+  aclLookupsIn,
   byName,
   requireAclRead,
   requireAclWrite,
   requireLocalTokens,
   storedAuthMethodName,
-  storedObjects,
 } from './common.ts'
 
 /** Tokens deleted per transaction when their auth method is deleted. */
@@ -176,7 +176,7 @@ export const bindingRuleSet = writeOperation({
         return method && identitySchemaOf(method)
       }
       const AuthMethod = storedAuthMethodName(tx, BindingRule.AuthMethod)
-      const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, storedObjects(tx), random)
+      const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, aclLookupsIn(tx), random)
       tx.putAclBindingRule(rule)
       return rule
     })

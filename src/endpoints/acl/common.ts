@@ -31,7 +31,7 @@ export function requireAclWrite(permissions: AclPermissions, { acl }: Authorizat
 }
 
 /** Returns ACL lookups bound to the write transaction, so that validation and write are atomic. */
-export function storedObjects(tx: ReadTx): StoredObjects {
+export function aclLookupsIn(tx: ReadTx): StoredObjects {
   return {
     policyById: (id) => tx.aclPolicies.get(id),
     policyByName: (name) => tx.aclPolicies.byName(name),
@@ -52,7 +52,7 @@ export function storedObjects(tx: ReadTx): StoredObjects {
  * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
  */
 export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
-  const stored = storedObjects(tx)
+  const stored = aclLookupsIn(tx)
   const followed = datacenter === primaryDatacenter ? undefined : tx.followedPrimary()
   if (followed?.Offered !== '' || followed.Copies === null) return stored
   const { Policies, Roles } = followed.Copies

@@ -12,9 +12,9 @@ import {
   aclError,
   authMethod,
   bindIdentity,
+  buildLoginToken,
   httpsTransport,
   isExpired,
-  loginToken,
   matchingRules,
 } from '#acl'
 import { type Clock, networkOf } from '#base'
@@ -79,7 +79,7 @@ export const login = writeOperation({
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
       // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
-      const token = loginToken({ ...method, TokenLocality }, links, Auth.Meta, {
+      const token = buildLoginToken({ ...method, TokenLocality }, links, Auth.Meta, {
         stored,
         random,
         wallMs: clock.wallMs(),

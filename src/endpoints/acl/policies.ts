@@ -19,7 +19,7 @@ import {
 } from '#codec'
 import { checkCasIndex } from '../check-and-set.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
+import { aclLookupsIn, byName, requireAclRead, requireAclWrite, resolveTokenLinks } from './common.ts'
 
 /** Reads a policy by ID or name. `Policy` is null if it does not exist. */
 export const policyRead = readOperation({
@@ -84,7 +84,7 @@ export const policySet = writeOperation({
   async run({ state, random }, { Policy, CAS }) {
     const { value } = await state.write((tx) => {
       if (CAS) checkCasIndex(`policy "${Policy.Name}"`, tx.aclPolicies.get(Policy.ID), Policy.ModifyIndex)
-      const policy = preparePolicy(Policy, storedObjects(tx), random)
+      const policy = preparePolicy(Policy, aclLookupsIn(tx), random)
       tx.putAclPolicy(policy)
       return policy
     })

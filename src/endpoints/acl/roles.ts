@@ -19,7 +19,7 @@ import {
 import type { ReadTx } from '#state'
 import { checkCasIndex } from '../check-and-set.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
+import { aclLookupsIn, byName, requireAclRead, requireAclWrite, resolveTokenLinks } from './common.ts'
 
 /** Returns the role with the current names of its policies. */
 function withCurrentLinks(tx: ReadTx, role: ACLRole): ACLRole {
@@ -91,7 +91,7 @@ export const roleSet = writeOperation({
   async run({ state, random }, { Role, CAS }) {
     const { value } = await state.write((tx) => {
       if (CAS) checkCasIndex(`role "${Role.Name}"`, tx.aclRoles.get(Role.ID), Role.ModifyIndex)
-      const role = prepareRole(Role, storedObjects(tx), random)
+      const role = prepareRole(Role, aclLookupsIn(tx), random)
       tx.putAclRole(role)
       return role
     })

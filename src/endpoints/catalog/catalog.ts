@@ -22,7 +22,12 @@ import {
   Weights,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
-import { canReadInstance, catalogReadCoverage, nodeReadCoverage, serviceReadCoverage } from '../acl-filters.ts'
+import {
+  aclReadCoverageForCatalog,
+  aclReadCoverageForNode,
+  aclReadCoverageForService,
+  canReadInstance,
+} from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
@@ -140,7 +145,7 @@ export const serviceNodes = readOperation({
     return { reply: { ...reply, ServiceNodes }, filtered }
   },
   reach: (args, permissions) =>
-    args.ServiceName === '' ? catalogReadCoverage(permissions) : serviceReadCoverage(args, permissions),
+    args.ServiceName === '' ? aclReadCoverageForCatalog(permissions) : aclReadCoverageForService(args, permissions),
   select(reply, args, context) {
     const hasTags = createTagMatcher(args)
     const instances = (reply.ServiceNodes ?? [])
@@ -221,7 +226,7 @@ export const nodeServices = readOperation({
     const NodeServices = { ...found, Services: Object.fromEntries(seen) }
     return { reply: { ...reply, NodeServices }, filtered: seen.length < entries.length }
   },
-  reach: nodeReadCoverage,
+  reach: aclReadCoverageForNode,
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found === null || Filter === '') return reply
@@ -247,7 +252,7 @@ export const nodeServiceList = readOperation({
     return IndexedNodeServiceList.of({ NodeServices: NodeServiceList.of({ Node: found.node, Services }) })
   },
   filter: visibleServiceList,
-  reach: nodeReadCoverage,
+  reach: aclReadCoverageForNode,
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found.Services === null || Filter === '') return reply

@@ -13,7 +13,7 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
-import { nodeReadCoverage, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
+import { aclReadCoverageForNode, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
 import { readOperation } from '../operation.ts'
@@ -88,7 +88,7 @@ export const nodeInfo = readOperation({
     return IndexedNodeDump.of({ Dump: node === undefined ? [] : [infoOf(tx, node)] })
   },
   filter: visibleNodeInfos,
-  reach: nodeReadCoverage,
+  reach: aclReadCoverageForNode,
 })
 
 function infoOf(tx: ReadTx, node: Node): NodeInfo {

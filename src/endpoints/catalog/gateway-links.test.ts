@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Node, NodeService } from '#codec'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { federation } from '../testing/fixture.ts'
 import { gatewayLinks, linkedGateways } from './gateway-links.ts'
 
@@ -33,7 +33,7 @@ test('"*" matches every ordinary service with the listener\'s protocol, in looku
     tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
     for (const Service of SERVICES) tx.putService('n1', NodeService.of({ ID: Service, Service }))
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'web-proxy', Service: 'web-proxy' }))
-    for (const entry of ENTRIES) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
+    for (const entry of ENTRIES) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
   })
 
   const before = (service: string) =>

@@ -12,9 +12,9 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import {
-  catalogReadCoverage,
-  nodeReadCoverage,
-  serviceReadCoverage,
+  aclReadCoverageForCatalog,
+  aclReadCoverageForNode,
+  aclReadCoverageForService,
   visibleChecks,
   visibleInstances,
 } from '../acl-filters.ts'
@@ -42,7 +42,7 @@ export const serviceNodes = readOperation({
       return visibleInstances(reply, permissions)
     return { reply: { ...reply, Nodes: [] }, filtered: true }
   },
-  reach: serviceReadCoverage,
+  reach: aclReadCoverageForService,
   select(reply, args, context) {
     const hasTags = createTagMatcher(args)
     const isHealthy = healthTest(args.HealthFilterType)
@@ -86,7 +86,7 @@ export const serviceChecks = readOperation({
   check: requireService,
   query: (tx, { ServiceName }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofService(ServiceName) }),
   filter: visibleChecks,
-  reach: serviceReadCoverage,
+  reach: aclReadCoverageForService,
   select: selectChecks,
 })
 
@@ -101,7 +101,7 @@ export const nodeChecks = readOperation({
   },
   query: (tx, { Node }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofNode(Node) }),
   filter: visibleChecks,
-  reach: nodeReadCoverage,
+  reach: aclReadCoverageForNode,
   select: (reply, { Filter }) => ({
     ...reply,
     HealthChecks: filtered(reply.HealthChecks ?? [], Filter, healthCheckFields),
@@ -117,7 +117,7 @@ export const checksInState = readOperation({
   query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
   filter: visibleChecks,
   // Do not reveal whether checks hidden by ACLs are in this state.
-  reach: (_, permissions) => catalogReadCoverage(permissions),
+  reach: (_, permissions) => aclReadCoverageForCatalog(permissions),
   among: (tx) => void tx.checks.inState('any'),
   select: selectChecks,
 })

@@ -16,7 +16,7 @@ import {
 } from '#codec'
 import { allowedDestinationPredicate, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
-import { canReadCheckedInstance, catalogReadCoverage, requireServiceRead } from '../acl-filters.ts'
+import { aclReadCoverageForCatalog, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
@@ -91,7 +91,7 @@ export const serviceTopology = readOperation({
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
   // Do not reveal whether any service that ACLs hide is a downstream of this service.
-  reach: (_, permissions) => catalogReadCoverage(permissions),
+  reach: (_, permissions) => aclReadCoverageForCatalog(permissions),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })
 

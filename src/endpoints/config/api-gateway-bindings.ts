@@ -3,7 +3,7 @@
  * bound entries by replication, which is what API gateways in Consul datacenters expect.
  */
 import type { ConfigEntryKind } from '#codec'
-import { BINDING_KINDS, bindApiGateway, storedEntry } from '#mesh'
+import { BINDING_KINDS, bindApiGateway, normalizeAndHashEntry } from '#mesh'
 import type { WriteTx } from '#state'
 import { entrySourceForWrites } from './entry-source.ts'
 
@@ -15,7 +15,8 @@ import { entrySourceForWrites } from './entry-source.ts'
 export function bindApiGateways(tx: WriteTx, changed: ConfigEntryKind): void {
   if (!BINDING_KINDS.has(changed)) return
   const entries = entrySourceForWrites(tx)
-  for (const gateway of entries.all('api-gateway')) tx.putConfigEntry(storedEntry(bindApiGateway(entries, gateway)))
+  for (const gateway of entries.all('api-gateway'))
+    tx.putConfigEntry(normalizeAndHashEntry(bindApiGateway(entries, gateway)))
   for (const { Name } of entries.all('bound-api-gateway')) {
     if (entries.get('api-gateway', Name) === undefined) tx.deleteConfigEntry('bound-api-gateway', Name)
   }

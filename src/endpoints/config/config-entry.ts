@@ -21,7 +21,14 @@ import {
   ServiceConfigRequest,
   ServiceConfigResponse,
 } from '#codec'
-import { checkDelete, checkWrite, meshError, resolveServiceConfig as resolve, storedEntry, validateEntry } from '#mesh'
+import {
+  checkDelete,
+  checkWrite,
+  meshError,
+  normalizeAndHashEntry,
+  resolveServiceConfig as resolve,
+  validateEntry,
+} from '#mesh'
 import { encodedAs, META_FIELDS } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
 import { configEntryFields } from '../filter-fields.ts'
@@ -76,7 +83,7 @@ export const apply = writeOperation({
     if (!conditional && !UPSERTS.has(args.Op)) {
       throw endpointError('INVALID_REQUEST', { text: `Invalid config entry operation "${args.Op}"` })
     }
-    validateEntry(storedEntry(given))
+    validateEntry(normalizeAndHashEntry(given))
     return upsert(context, given, conditional)
   },
 })

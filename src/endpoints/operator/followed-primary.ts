@@ -22,7 +22,7 @@ import { fetchMigratedAclObjects, prepareMigratedAclRefresh, relinkToMigratedAcl
 import { hasMigratedAclObjects, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
 import { createDenyRuleLossDetector } from './lost-denials.ts'
 import { createPrimaryRpcClient, migrateLocalDataToPrimary } from './migrate-own-data.ts'
-import { ownData } from './own-data.ts'
+import { readLocallyCreatedData } from './own-data.ts'
 
 /** Maximum tokens listed in one log line. */
 const MAX_LOGGED_TOKENS = 16
@@ -63,9 +63,9 @@ export const followPrimary = writeOperation({
         // an operator's decision.
         tx.putFollowedPrimary({ ...before, ...(hasMigratedAclObjects(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
-    // Verify that the responding primary is still the one that the operator chose, because the primary may have been
-    // replaced again unnoticed. A different primary must not be written to, and the objects that a different primary
-    // lacks must not be treated as deleted.
+    // Verify that the responding primary is still the one that the operator chose, because the primary may have lost
+    // its data again and started with another new store. A different primary must not be written to, and the objects
+    // that a different primary lacks must not be treated as deleted.
     const requireOffered = async () => {
       const found = primaryFingerprintOf(await createPrimaryRpcClient(context, '')(roots, DCSpecificRequest.of()))
       if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
@@ -77,7 +77,11 @@ export const followPrimary = writeOperation({
     if (needsPrimary) await requireOffered()
     if (Keep) {
       await note(null)
-      const kept = await migrateLocalDataToPrimary(context, state.read(ownData).value, primaryToken).catch(refused)
+      const kept = await migrateLocalDataToPrimary(
+        context,
+        state.read(readLocallyCreatedData).value,
+        primaryToken,
+      ).catch(refused)
       copies = kept.copies
       await note(copies)
       // Report conflicts only after everything else has been copied to the primary. The error advises repeating the

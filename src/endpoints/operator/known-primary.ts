@@ -13,7 +13,7 @@
 import { isRootCertificate } from '#ca'
 import { type CopiedAclIds, type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
 import type { ReadTx } from '#state'
-import { ownData, summarizeLocallyCreatedData } from './own-data.ts'
+import { readLocallyCreatedData, summarizeLocallyCreatedData } from './own-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
 function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
@@ -49,7 +49,7 @@ export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boole
 }
 
 /**
- * The empty primary identity. While this identity is recorded, replication from any primary starts only after an
+ * A fingerprint with no IDs. While this fingerprint is recorded, replication from any primary starts only after an
  * operator runs `federation follow-primary`.
  */
 export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
@@ -125,7 +125,7 @@ export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryR
  * local data were replicated from some primary.
  */
 export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string): string {
-  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(ownData(tx))
+  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(readLocallyCreatedData(tx))
 }
 
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {

@@ -31,7 +31,7 @@ const EXCLUDED_KINDS: ReadonlySet<string> = new Set(['exported-services', 'bound
  * Reads the config entries and ACL objects that replication would replace: those that are neither built in nor
  * local-only.
  */
-export function ownData(tx: ReadTx): LocallyCreatedData {
+export function readLocallyCreatedData(tx: ReadTx): LocallyCreatedData {
   return {
     entries: tx.configEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
     policies: tx.aclPolicies.all().filter(({ ID }) => builtinPolicyById(ID) === undefined),

@@ -47,7 +47,7 @@ function remember<T>(map: Map<string, T>, key: string, value: T): void {
 
 const routeKey = (datacenter: string, address: string): string => `${datacenter} ${address}`
 
-function gatewayOf(error: unknown): string {
+function meshGatewayModeOf(error: unknown): string {
   const address = error instanceof HanseError ? error.facts.address : undefined
   return typeof address === 'string' ? address : ''
 }
@@ -123,7 +123,7 @@ export class Reachability {
       lastFailureMs: this.#clock.nowMs(),
       lastError: messageOf(error),
       lastErrorCode: codeOf(error) ?? '',
-      lastGateway: gatewayOf(error),
+      lastGateway: meshGatewayModeOf(error),
       sinceWallMs: down ? before.sinceWallMs : this.#clock.wallMs(),
       reachable: false,
     })

@@ -94,7 +94,7 @@ export function readRoles(
 }
 
 /** A token source for all global tokens. */
-export function globalTokens({ endpoints, asking: queryOptions }: PrimaryDependencies): TokenSource {
+export function globalTokenSource({ endpoints, asking: queryOptions }: PrimaryDependencies): TokenSource {
   return {
     async list(minIndex, round) {
       const args = ACLTokenListRequest.of({ ...queryOptions(minIndex), IncludeGlobal: true })

@@ -6,7 +6,8 @@
  * primary's cluster ID. Configuration can give an empty server the same cluster ID, so the secondary also stores
  * `DataOrigin`, which identifies the data in the primary's store. Snapshots preserve both values. Nothing is replicated
  * from a different primary until an operator accepts it (endpoints/operator/followed-primary.ts). A primary that is
- * waiting for that decision is called "offered".
+ * waiting for that decision is called "offered". The primary counts as "replaced" (PRIMARY_REPLACED) if it lost its
+ * data and started with a new store, or if another cluster took its name.
  *
  * An operator must also accept the first primary of a datacenter that already has its own data: replication would
  * delete that data, and so allow traffic that the datacenter's intentions denied.

@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { ownData, summarizeLocallyCreatedData, wasReplicated } from '#endpoints'
+import { readLocallyCreatedData, summarizeLocallyCreatedData, wasReplicated } from '#endpoints'
 import type { State } from '#state'
 import {
   type DiagnosisContext,
@@ -95,7 +95,7 @@ export class ReplicationProblems {
     if (wasReplicated(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
     return diagnoseLocalData(
       stranger,
-      summarizeLocallyCreatedData(this.#dependencies.state.read(ownData).value),
+      summarizeLocallyCreatedData(this.#dependencies.state.read(readLocallyCreatedData).value),
       this.#options,
     )
   }

@@ -151,8 +151,8 @@ export class Replicator<T extends ReplicatedRecord> {
   /** Callbacks waiting for the result of the next round. */
   #waiting: ((worked: boolean) => void)[] = []
   /**
-   * Whether the primary's identity has been verified since the last failure. After a failure, lists may come from an
-   * empty server.
+   * Whether the primary's identity has been verified since the last failure. After a failure, lists may come from a
+   * primary that lost its data and started with a new store.
    */
   #isConfirmed = false
   /** Whether the current round is only waiting in a blocking query, in which case the round can be aborted safely. */
@@ -283,8 +283,9 @@ export class Replicator<T extends ReplicatedRecord> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Verify the primary's identity before listing as well as after. Otherwise, the list could come from an empty
-    // primary whose data is then restored just in time to pass the check after listing.
+    // Verify the primary's identity before listing as well as after. Otherwise, the list could come from a primary
+    // that lost its data and started with a new store, and whose snapshot is then restored just in time to pass the
+    // check after listing.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {

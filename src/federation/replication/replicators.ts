@@ -26,7 +26,7 @@ import {
   replicatedTokens,
 } from './acl-replication.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
-import { globalTokens } from './primary-acl.ts'
+import { globalTokenSource } from './primary-acl.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
 import {
   MAX_STALE_MS,
@@ -133,7 +133,7 @@ export class Replicators {
     if (!endpoints.acl.enabled) return
     const { replicatesTokens } = endpoints.acl
     const tokens = replicatesTokens
-      ? globalTokens({ endpoints, asking: queryOptions })
+      ? globalTokenSource({ endpoints, asking: queryOptions })
       : anonymousTokenSource(endpoints, waiting)
     const copies = new AclReplicaWriter({ state, endpoints, asking: queryOptions, tokens })
     const dependencies = { state, endpoints, asking: queryOptions, copies }

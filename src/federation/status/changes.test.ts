@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
-import { changesBetween } from './changes.ts'
+import { federationChangesBetween } from './changes.ts'
 import { FederationHistory, MAX_CHANGES } from './history.ts'
 import type { CertificateStatus, DatacenterStatus, FederationView } from './status.ts'
 
@@ -42,7 +42,7 @@ const view = (
 })
 
 const told = (before: FederationView | undefined, after: FederationView) =>
-  changesBetween(before, after, AT).map(({ At, Code, Message }) => `${At.slice(11, 19)} ${Code} ${Message}`)
+  federationChangesBetween(before, after, AT).map(({ At, Code, Message }) => `${At.slice(11, 19)} ${Code} ${Message}`)
 
 test('a link is reported when it is established, breaks and recovers, with the time of each change', () => {
   const unknown = view([datacenter('dc1', '2026-12-21T08:00:00.000Z', NEVER)])

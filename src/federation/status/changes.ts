@@ -25,7 +25,7 @@ const MAX_NAMES = 3
  * @param before - undefined for the first view, in which case only established links are reported
  * @param wallMs - the time of the later view
  */
-export function changesBetween(
+export function federationChangesBetween(
   before: FederationView | undefined,
   after: FederationView,
   wallMs: number,

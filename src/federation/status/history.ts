@@ -9,7 +9,7 @@ import { History as HistoryReply } from '#client'
 import { ReplicationStatusRequest } from '#codec'
 import type { CallOperation, Endpoints } from '#endpoints'
 import { GatewayTraffic, type TrafficDependencies } from '../gateways/gateway-traffic.ts'
-import { changesBetween } from './changes.ts'
+import { federationChangesBetween } from './changes.ts'
 import type { FederationChange, FederationView, History } from './status.ts'
 
 /** Maximum number of changes retained; certificate renewals are evicted first. */
@@ -33,7 +33,7 @@ export class FederationHistory {
 
   /** Records the changes since the previous view. */
   record(view: FederationView): void {
-    this.#changes.push(...changesBetween(this.#last, view, this.#clock.wallMs()))
+    this.#changes.push(...federationChangesBetween(this.#last, view, this.#clock.wallMs()))
     this.#last = view
     this.traffic.measure()
     while (this.#changes.length > MAX_CHANGES) {

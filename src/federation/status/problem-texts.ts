@@ -108,8 +108,8 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
 }
 
 /**
- * Whether a replaced primary has the same cluster ID as before, and differs only in its stored data. A primary without
- * a CA has no cluster ID.
+ * Whether the current primary is the former one after it lost its data and started with a new store: the cluster ID is
+ * the same, and only the stored data differs. A primary without a CA has no cluster ID.
  */
 export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
   return ClusterID === '' || ClusterID === Offered

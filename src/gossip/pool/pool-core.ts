@@ -15,7 +15,7 @@ import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
 import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
-import { ENCRYPTION_MISMATCH_MESSAGES, packetProblem } from '../wire/encryption-problem.ts'
+import { diagnoseEncryptionMismatch, ENCRYPTION_MISMATCH_MESSAGES } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
 import type { StreamProblem } from '../wire/stream.ts'
 import type { Destination, Effect, Input } from './effects.ts'
@@ -129,7 +129,7 @@ export class PoolCore {
         this.#serf.swim.receive(openPacket(bytes, layers), from)
       } catch (thrown) {
         const address = from.address === '' ? undefined : formatHostPort(from.address, from.port)
-        this.#reportProblem(packetProblem(bytes, layers, thrown), address)
+        this.#reportProblem(diagnoseEncryptionMismatch(bytes, layers, thrown), address)
         throw thrown
       }
     })

@@ -14,7 +14,11 @@ export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<StreamProblem, string
 }
 
 /** Returns the encryption mismatch that an unreadable packet indicates, if any. */
-export function packetProblem(bytes: Buffer, layers: PacketLayers, thrown: unknown): StreamProblem | undefined {
+export function diagnoseEncryptionMismatch(
+  bytes: Buffer,
+  layers: PacketLayers,
+  thrown: unknown,
+): StreamProblem | undefined {
   if (layers.keyring) {
     if (looksUnencrypted(bytes)) return 'encryption-missing-there'
     return gossipError.is(thrown, 'GOSSIP_UNDECRYPTABLE') ? 'encryption-key' : undefined

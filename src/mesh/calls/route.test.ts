@@ -9,9 +9,9 @@ import {
   compileChain,
   EntrySet,
   entryFromValue,
+  normalizeAndHashEntry,
   type ResolvedUpstream,
   routeRequest,
-  storedEntry,
   type UpstreamQuery,
 } from '../index.ts'
 
@@ -20,7 +20,7 @@ const SERVICES = ['web', 'admin', 'beta'].map((Name) => ({ ...HTTP, Name }))
 
 /** Builds the upstream `web` from these config entries. */
 function web(...entries: readonly object[]): ResolvedUpstream {
-  const set = new EntrySet([...SERVICES, ...entries].map((entry) => storedEntry(entryFromValue(entry))))
+  const set = new EntrySet([...SERVICES, ...entries].map((entry) => normalizeAndHashEntry(entryFromValue(entry))))
   const chain = { service: 'web', datacenter: 'dc1', trustDomain: 't.consul', overrideMeshGatewayMode: '' }
   const question = { id: 'web', name: 'web', datacenter: 'dc1', chain, config: {} } as unknown as UpstreamQuery
   const sources = { datacenter: 'dc1', instances: () => [], gateways: () => [] }

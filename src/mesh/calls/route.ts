@@ -33,7 +33,7 @@ export interface RequestRoute {
 }
 
 /** Applies the chain's router, if it has one. Returns the next node and the route that matched. */
-export function routedNode(
+export function applyChainRouter(
   { Nodes, StartNode }: CompiledDiscoveryChain,
   request: CallRequest,
 ): { readonly node: string; readonly route: DiscoveryRoute | undefined } {
@@ -50,7 +50,7 @@ export function routedNode(
 export function routeRequest(upstream: ResolvedUpstream, request: CallRequest, random: Random): RequestRoute {
   const nodes = upstream.Chain.Nodes ?? {}
   const [path = '', ...query] = request.target.split('?')
-  const { node: routed, route } = routedNode(upstream.Chain, request)
+  const { node: routed, route } = applyChainRouter(upstream.Chain, request)
   const split = pickWeighted(
     (nodes[routed]?.Splits ?? []).flatMap((each) => each ?? []),
     random,

@@ -10,8 +10,8 @@ import {
   createLegacyIntention,
   EntrySet,
   entryFromValue,
+  normalizeAndHashEntry,
   removeLegacyIntention,
-  storedEntry,
   updateLegacyIntention,
   upsertIntention,
 } from '../index.ts'
@@ -64,7 +64,7 @@ test('checkWrite() rejects entries that Consul secondaries would not replicate, 
   const message = 'service "c" has an external SNI set; cannot define redirects for external services'
   assert.throws(refusal(written(external), redirect), { message })
   assert.throws(refusal(written(redirect), external), { message })
-  const stored = new EntrySet([external, redirect].map((body) => storedEntry(entryFromValue(body))))
+  const stored = new EntrySet([external, redirect].map((body) => normalizeAndHashEntry(entryFromValue(body))))
   checkWrite(stored, entryFromValue({ ...external, Meta: { owner: 'x' } }), 'dc1')
   assert.throws(refusal(stored, { ...redirect, Subsets: { v1: {} } }), { message: /cannot define subsets/ })
 
@@ -112,7 +112,7 @@ test('checkWrite() rejects entries that Consul secondaries would not replicate, 
   ]
   for (const [body, problem, ...before] of cases) {
     assert.throws(refusal(written(...before), body), { code: 'ENTRY_INVALID', message: problem })
-    const entries = new EntrySet([...before, body].map((each) => storedEntry(entryFromValue(each))))
+    const entries = new EntrySet([...before, body].map((each) => normalizeAndHashEntry(entryFromValue(each))))
     checkWrite(entries, entryFromValue(body), 'dc1')
   }
 })
@@ -124,7 +124,7 @@ test('checkWrite() allows changes to the other parts of a stored invalid entry',
     const Listeners = [{ Port, Protocol: 'tcp', Services: [{ Name: 'a', Hosts }] }]
     return { Kind: 'ingress-gateway', Name: 'g', Listeners }
   }
-  const stored = new EntrySet([route('a'), ingress(80, 'h')].map((body) => storedEntry(entryFromValue(body))))
+  const stored = new EntrySet([route('a'), ingress(80, 'h')].map((body) => normalizeAndHashEntry(entryFromValue(body))))
   checkWrite(stored, entryFromValue(route('/new', 'a')), 'dc1')
   checkWrite(stored, entryFromValue(ingress(8080, 'h')), 'dc1')
   assert.throws(refusal(stored, route('a', 'b')), { message: /Rules\[1\].*"b"/ })

@@ -11,7 +11,7 @@ import { problemIntroducedByWrite } from './consul-validation.ts'
 import { type EntryChange, type EntrySource, entrySourceWithChange } from './entry-source.ts'
 import { newEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'
-import { storedEntry } from './normalize.ts'
+import { normalizeAndHashEntry } from './normalize.ts'
 import { validateEntry } from './validate.ts'
 
 /** The entry kinds that discovery chains are compiled from. */
@@ -30,7 +30,7 @@ const CHAIN_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
  * @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE
  */
 export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: string): ConfigEntry {
-  const stored = frozen(storedEntry(entry))
+  const stored = frozen(normalizeAndHashEntry(entry))
   validateEntry(stored)
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { CONFIG_ENTRY_KINDS, type ConfigEntry, configEntryToJson, goJson, parseHcl } from '#codec'
-import { decodeEntryJson, EntrySet, entryFromValue, storedEntry, validateEntry } from '../index.ts'
+import { decodeEntryJson, EntrySet, entryFromValue, normalizeAndHashEntry, validateEntry } from '../index.ts'
 
 /** The entry's API JSON, without the hash. */
 function shown(entry: ConfigEntry): string {
@@ -93,11 +93,11 @@ test('keys such as __proto__ and constructor are ordinary data', () => {
   )
 })
 
-test('storedEntry(): the hash depends on the content, not on the indexes', () => {
-  const entry = storedEntry(entryFromValue({ Kind: 'service-defaults', Name: 'x', Protocol: 'http' }))
-  assert.equal(storedEntry({ ...entry, CreateIndex: 7, ModifyIndex: 9 }).Hash, entry.Hash)
+test('normalizeAndHashEntry(): the hash depends on the content, not on the indexes', () => {
+  const entry = normalizeAndHashEntry(entryFromValue({ Kind: 'service-defaults', Name: 'x', Protocol: 'http' }))
+  assert.equal(normalizeAndHashEntry({ ...entry, CreateIndex: 7, ModifyIndex: 9 }).Hash, entry.Hash)
   assert.notEqual(
-    storedEntry(entryFromValue({ Kind: 'service-defaults', Name: 'y', Protocol: 'http' })).Hash,
+    normalizeAndHashEntry(entryFromValue({ Kind: 'service-defaults', Name: 'y', Protocol: 'http' })).Hash,
     entry.Hash,
   )
 })
@@ -160,7 +160,7 @@ test('fuzz: mutated JSON and HCL are decoded or rejected with a typed error', ()
     try {
       const entry =
         round % 2 === 0 ? decodeEntryJson(text) : entryFromValue(parseHcl(text.slice(1, -1), { file: 'fuzz.hcl' }))
-      const stored = storedEntry(entry)
+      const stored = normalizeAndHashEntry(entry)
       validateEntry(stored)
       configEntryToJson(stored)
     } catch (thrown) {
@@ -198,7 +198,7 @@ test('fuzz: any value in any field of any kind is decoded or rejected with a typ
     ]
     const field = [...fields, ...extra][random.int(fields.length + extra.length)]!
     try {
-      validateEntry(storedEntry(entryFromValue({ Name: 'x', [field]: anything(random, 4), Kind: kind })))
+      validateEntry(normalizeAndHashEntry(entryFromValue({ Name: 'x', [field]: anything(random, 4), Kind: kind })))
     } catch (thrown) {
       assert.ok(thrown instanceof HanseError, `${kind}.${field}: ${thrown instanceof Error ? thrown.stack : thrown}`)
     }

@@ -35,7 +35,7 @@ function* listenerProblems({ Port, Protocol, Services }: IngressListener): Gener
   }
 }
 
-function* terminatingProblems(entry: TerminatingGateway): Generator<string> {
+function* terminatingGatewayProblems(entry: TerminatingGateway): Generator<string> {
   const names = new Set<string>()
   for (const { Name, CAFile, CertFile, KeyFile } of entry.Services ?? []) {
     if (Name === '') yield 'Service name cannot be blank.'
@@ -74,5 +74,5 @@ export const terminatingGateway: EntryKind<TerminatingGateway> = {
   read: 'service',
   write: 'mesh',
   resource: { kind: 'TerminatingGateway' },
-  problems: terminatingProblems,
+  problems: terminatingGatewayProblems,
 }

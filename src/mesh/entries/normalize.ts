@@ -18,7 +18,7 @@ export function entryHash(entry: ConfigEntry): bigint {
 }
 
 /** Returns the entry to store: normalized, with its hash. The store assigns the indexes. */
-export function storedEntry(entry: ConfigEntry): ConfigEntry {
+export function normalizeAndHashEntry(entry: ConfigEntry): ConfigEntry {
   const normalized = normalizeEntry(entry)
   return { ...normalized, Hash: entryHash(normalized) }
 }

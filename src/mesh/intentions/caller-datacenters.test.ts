@@ -23,9 +23,9 @@ import {
   EntrySet,
   listIntentions,
   matchIntentions,
+  normalizeAndHashEntry,
   normalizeEntry,
   SidecarConfig,
-  storedEntry,
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
@@ -37,7 +37,7 @@ const CALLERS = ['web', 'shop'].flatMap((name) => ['dc1', 'dc2', 'dc3'].map((dat
 const source = (Name: string, Datacenter: string, Action: string) => SourceIntention.of({ Name, Datacenter, Action })
 
 function entry(Name: string, sources: readonly SourceIntention[]): ServiceIntentions {
-  const stored = storedEntry(ServiceIntentions.of({ Name, Sources: sources }))
+  const stored = normalizeAndHashEntry(ServiceIntentions.of({ Name, Sources: sources }))
   assert.ok(stored.Kind === 'service-intentions')
   return stored
 }

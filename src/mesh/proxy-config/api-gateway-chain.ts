@@ -29,7 +29,7 @@ type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
  *
  * @param services - the upstreams that the rules reference, identified by `ID`
  */
-export function hostUpstream(
+export function buildVirtualHostUpstream(
   id: string,
   rules: readonly HostRule[],
   services: readonly ResolvedUpstream[],

@@ -9,8 +9,8 @@ import { crc32 } from 'node:zlib'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
-import { type HostRule, hostUpstream } from './api-gateway-chain.ts'
-import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import { buildVirtualHostUpstream, type HostRule } from './api-gateway-chain.ts'
+import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
@@ -60,7 +60,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
   const { proxy, node, listeners } = inputs
   const Address = proxy.Address || wildcardAddress(node.Address)
   const queries = new Map<string, UpstreamQuery>()
-  const addQuery = (service: string, id: string) => queries.set(id, backendQuery(inputs, service, id))
+  const addQuery = (service: string, id: string) => queries.set(id, backendUpstreamQuery(inputs, service, id))
   const rules = new Map<string, readonly HostRule[]>()
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
@@ -99,7 +99,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
     listeners: opened,
     certificates: [...certificates.values()],
     queries: [...queries.values()],
-    compose: (built) => [...rules].map(([id, all]) => hostUpstream(id, all, built)),
+    compose: (built) => [...rules].map(([id, all]) => buildVirtualHostUpstream(id, all, built)),
     unsupported,
   }
 }

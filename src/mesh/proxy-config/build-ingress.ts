@@ -69,7 +69,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
  *
  * @param id - the upstream ID; one service may be a backend of several listeners
  */
-export function backendQuery(
+export function backendUpstreamQuery(
   { proxy, datacenter, trustDomain, defaults }: UpstreamContext,
   service: string,
   id: string,

@@ -29,10 +29,10 @@ import {
   entryFromValue,
   gatewayDatacenters,
   matchIntentions,
+  normalizeAndHashEntry,
   resolveServiceConfig,
   SidecarConfig,
   type SidecarInputs,
-  storedEntry,
   upstreamQueries,
 } from '../index.ts'
 
@@ -207,7 +207,7 @@ test('an L7 intention denies L4 connections, and an exact allow overrides a wild
   const entries = laboratory.with({
     kind: 'service-intentions',
     name: 'db',
-    entry: storedEntry(
+    entry: normalizeAndHashEntry(
       entryFromValue({
         Kind: 'service-intentions',
         Name: 'db',
@@ -227,7 +227,7 @@ test('an L7 intention denies L4 connections, and an exact allow overrides a wild
 })
 
 test('an intention that requires a JWT denies connections without one', () => {
-  const entry = storedEntry(
+  const entry = normalizeAndHashEntry(
     entryFromValue({
       Kind: 'service-intentions',
       Name: 'db',

@@ -22,7 +22,7 @@ import { namedPorts } from '../named-ports.ts'
 import { portSni } from '../names.ts'
 import { plainObject } from '../opaque-config.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
-import { collectorUpstream } from './collector.ts'
+import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
 import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
@@ -55,7 +55,7 @@ export interface SidecarInputs extends UpstreamContext {
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
-  /** The telemetry collector upstream: the result of buildUpstream() for collectorQuery(). */
+  /** The telemetry collector upstream: the result of buildUpstream() for telemetryCollectorQuery(). */
   readonly collector?: BuiltUpstream | undefined
   /** Set in transparent proxy mode. */
   readonly transparent?: TransparentInputs | undefined
@@ -111,7 +111,7 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     ExposedChecks: exposedChecks(inputs),
     Config: plainObject(config),
     Transparent: transparentRules(inputs, inputs.transparent, meshOnly),
-    Collector: inputs.collector ? collectorUpstream(inputs.collector) : null,
+    Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
     Upstreams: inputs.upstreams.map(({ upstream }) => upstream),
   })

@@ -7,7 +7,7 @@
  */
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { serviceSpiffeId } from '../names.ts'
-import { type EndpointSources, endpointsOf, gatewayOf } from './endpoints.ts'
+import { type EndpointSources, endpointsOf, meshGatewayModeOf } from './endpoints.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
 const NS_PER_MS = 1e6
@@ -85,7 +85,7 @@ function resolveTarget(
     SNI: target.SNI,
     // An external service is reached through a terminating gateway, which presents a certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
-    Gateway: gatewayOf(target, sources.datacenter),
+    Gateway: meshGatewayModeOf(target, sources.datacenter),
     Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],
     Pending: sources.isPending?.(target) ?? false,
   }

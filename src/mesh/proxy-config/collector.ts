@@ -10,13 +10,13 @@ import { configString, type UpstreamContext, type UpstreamQuery, upstreamQueryFo
 const COLLECTOR_SERVICE = 'consul-telemetry-collector'
 
 /** Returns the path of the Unix socket on which a proxy accepts metrics for the collector. */
-export function collectorSocket(folder: string, proxyId: string): string {
+export function telemetryCollectorSocketPath(folder: string, proxyId: string): string {
   const name = createHash('sha1').update(`default_${proxyId}`).digest('base64url')
   return `${folder.replace(/\/+$/, '')}/${name}.sock`
 }
 
 /** Returns the upstream query for the collector, or undefined if the proxy does not use one. */
-export function collectorQuery(context: UpstreamContext): UpstreamQuery | undefined {
+export function telemetryCollectorQuery(context: UpstreamContext): UpstreamQuery | undefined {
   const { proxy, defaults, datacenter } = context
   const folder = configString(
     { ...defaults.ProxyConfig, ...proxy.Proxy.Config },
@@ -24,10 +24,10 @@ export function collectorQuery(context: UpstreamContext): UpstreamQuery | undefi
   )
   if (folder === '') return undefined
   const question = upstreamQueryFor(context, { name: COLLECTOR_SERVICE, port: '', datacenter }, undefined)
-  const SocketPath = collectorSocket(folder, proxy.ID)
+  const SocketPath = telemetryCollectorSocketPath(folder, proxy.ID)
   const listener = { Name: `${question.id}:${SocketPath}`, Address: '', Port: 0, SocketPath, SocketMode: '' }
   return { ...question, listener, isOptional: true }
 }
 
 /** Metrics are sent over gRPC, regardless of the protocol in the service's config entries. */
-export const collectorUpstream = ({ upstream }: BuiltUpstream) => ({ ...upstream, Protocol: 'grpc' })
+export const telemetryCollectorUpstream = ({ upstream }: BuiltUpstream) => ({ ...upstream, Protocol: 'grpc' })

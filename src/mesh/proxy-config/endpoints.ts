@@ -13,7 +13,7 @@ import type { ResolvedEndpoint } from './types.ts'
  * Returns the effective mesh gateway mode for a proxy in `datacenter`. Returns `none` if the target is local or no mode
  * is set.
  */
-export function gatewayOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
+export function meshGatewayModeOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
   if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
   const mode = target.MeshGateway.Mode
   return mode === 'local' || mode === 'remote' ? mode : 'none'
@@ -30,7 +30,7 @@ export interface EndpointSources {
 
 /** The endpoints of a target, in the order of its instances. */
 export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
-  const gateway = gatewayOf(target, sources.datacenter)
+  const gateway = meshGatewayModeOf(target, sources.datacenter)
   const away = target.Datacenter !== sources.datacenter
   if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
   if (gateway === 'remote') return instanceEndpoints(sources.gateways(target.Datacenter), 'wan', false)

@@ -6,7 +6,7 @@
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
-import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
@@ -32,7 +32,7 @@ export function ingressPlan(inputs: IngressInputs): IngressPlan {
   const Address = proxy.Address || wildcardAddress(node.Address)
   const queries = new Map<string, UpstreamQuery>()
   const addQuery = (service: Service, name: string, id: string) => {
-    const question = backendQuery(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
+    const question = backendUpstreamQuery(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
     if (!queries.has(id)) queries.set(id, question)
   }
   const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {

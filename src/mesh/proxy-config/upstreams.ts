@@ -5,7 +5,7 @@
 import type { CompiledDiscoveryChain, MsgpackValue, NodeService, ServiceConfigResponse, Upstream } from '#codec'
 import type { ChainRequest } from '../chains/context.ts'
 import { servicePortName, upstreamId } from '../names.ts'
-import { gatewayOf } from './endpoints.ts'
+import { meshGatewayModeOf } from './endpoints.ts'
 import type { UpstreamListener } from './types.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
@@ -126,7 +126,7 @@ export function gatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: st
   const needed = new Set<string>()
   for (const target of Object.values(chain.Targets ?? {})) {
     if (target === null) continue
-    const gateway = gatewayOf(target, datacenter)
+    const gateway = meshGatewayModeOf(target, datacenter)
     if (gateway === 'local') needed.add(datacenter)
     if (gateway === 'remote') needed.add(target.Datacenter)
   }

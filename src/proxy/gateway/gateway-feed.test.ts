@@ -6,16 +6,16 @@ import { test } from 'node:test'
 import { systemClock } from '#base'
 import { MeshGatewayProxyConfig } from '#mesh'
 import { BlockingServer } from '../../client/testing/blocking-fixture.ts'
-import { gatewayFeed } from './gateway-feed.ts'
+import { createGatewayConfigSource } from './gateway-feed.ts'
 
-test('gatewayFeed() yields the current config, then each change, until a request fails', async () => {
+test('createGatewayConfigSource() yields the current config, then each change, until a request fails', async () => {
   const server = await BlockingServer.start()
   const tell = (Datacenter: string, hash: string) =>
     server.set(JSON.stringify(MeshGatewayProxyConfig.toJson(MeshGatewayProxyConfig.of({ Datacenter }))), {
       'X-Consul-Contenthash': hash,
     })
   tell('dc1', 'a')
-  const source = gatewayFeed('mesh-gateway', server.client, { clock: systemClock })
+  const source = createGatewayConfigSource('mesh-gateway', server.client, { clock: systemClock })
   const feed = source(new AbortController().signal)[Symbol.asyncIterator]()
   assert.equal((await feed.next()).value.Datacenter, 'dc1')
   const second = feed.next()

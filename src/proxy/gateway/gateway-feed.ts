@@ -20,7 +20,11 @@ const LEGACY_POLL_MS = 5_000
  *
  * @param service - the gateway's service name, which need not be registered yet
  */
-export function gatewayFeed(service: string, client: HttpClient, { clock }: { readonly clock: Clock }): GatewaySource {
+export function createGatewayConfigSource(
+  service: string,
+  client: HttpClient,
+  { clock }: { readonly clock: Clock },
+): GatewaySource {
   const request = { path: `/v1/internal/proxy-snapshot/${segment(service)}`, kind: MeshGatewayProxyConfig }
   const how = { query: { kind: 'mesh-gateway' }, by: 'hash', wait: WAIT } as const
   return async function* routes(signal) {

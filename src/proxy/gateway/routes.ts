@@ -113,6 +113,6 @@ export class Routes {
 }
 
 /** Formats endpoints for logs. */
-export function endpointTexts(endpoints: readonly HostPort[]): string[] {
+export function formatEndpoints(endpoints: readonly HostPort[]): string[] {
   return endpoints.map(({ host, port }) => formatHostPort(host, port))
 }

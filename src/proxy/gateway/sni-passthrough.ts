@@ -33,7 +33,7 @@ import { proxyError } from '../errors.ts'
 import { drain } from '../relay.ts'
 import { type ConnectionHost, GatewayConnection, type StepTimeouts } from './gateway-connection.ts'
 import { listenWhenAvailable } from './late-listener.ts'
-import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
+import { formatEndpoints, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
 /** A gateway's connection limits and timeouts. */
@@ -311,7 +311,7 @@ export class SniGateway {
     const { sni, route, endpoints, counters } = connection.routed
     counters.failures++
     this.#options.metrics?.count('hanse.gateway.failures', 1, { route: route.name })
-    const tried = endpointTexts(endpoints.length > 0 ? endpoints : route.endpoints)
+    const tried = formatEndpoints(endpoints.length > 0 ? endpoints : route.endpoints)
     const { message } = proxyError('GATEWAY_NO_ENDPOINT', { sni, tried, reason })
     this.#refuseTransient(connection, 'no endpoint answers', sni, message)
   }

@@ -85,17 +85,17 @@ export class MemberOutput {
 /** The level at which the Hanse server logs a line of etcd's output. */
 export type EtcdLogLevel = 'debug' | 'info' | 'warn' | 'error'
 const LEVELS: Readonly<Record<string, EtcdLogLevel>> = { warn: 'warn', error: 'error', fatal: 'error', panic: 'error' }
-const MAX_TEXT_CHARACTERS = 500
+const MAX_DOCUMENT_CHARACTERS = 500
 
 /** Parses one of etcd's JSON log lines; other lines are passed through. etcd's info level maps to debug. */
 export function parseLogLine(line: string): { readonly level: EtcdLogLevel; readonly text: string } {
   try {
     const { level, msg, error } = Object(JSON.parse(line))
-    if (typeof msg !== 'string') return { level: 'debug', text: line.slice(0, MAX_TEXT_CHARACTERS) }
+    if (typeof msg !== 'string') return { level: 'debug', text: line.slice(0, MAX_DOCUMENT_CHARACTERS) }
     const text = typeof error === 'string' ? `${msg}: ${error}` : msg
     const known = Object.hasOwn(LEVELS, String(level)) ? LEVELS[String(level)] : undefined
-    return { level: known ?? 'debug', text: text.slice(0, MAX_TEXT_CHARACTERS) }
+    return { level: known ?? 'debug', text: text.slice(0, MAX_DOCUMENT_CHARACTERS) }
   } catch {
-    return { level: 'warn', text: line.slice(0, MAX_TEXT_CHARACTERS) }
+    return { level: 'warn', text: line.slice(0, MAX_DOCUMENT_CHARACTERS) }
   }
 }

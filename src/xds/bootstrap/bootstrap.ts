@@ -9,11 +9,11 @@ import type { AccessLogsConfig } from '#codec'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
-import { ENVOY_METRICS_PATH, mergedMetrics, type ServiceMetrics } from './merged-metrics.ts'
+import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
-import { addressAt, HTTP1, HTTP2, pathListener, singleEndpointCluster } from './static-resources.ts'
+import { addressAt, buildAdminPathListener, HTTP1, HTTP2, singleEndpointCluster } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
-import { fixedTags, parsedTags } from './stats-tags.ts'
+import { extractedStatsTags, fixedStatsTags } from './stats-tags.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -98,7 +98,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const shown = adminPathListeners(options, settings)
   const { sinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
   const listeners: readonly Listener[] = [
-    ...shown.map(pathListener),
+    ...shown.map(buildAdminPathListener),
     ...settings.messages('envoy_extra_static_listeners_json'),
   ]
   const flush = settings.text('envoy_stats_flush_interval')
@@ -188,7 +188,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
   const { path, service, backendPort } = prometheus
   const backend = backendPort === undefined ? ADMIN_CLUSTER : METRICS_BACKEND_CLUSTER
   const filters =
-    service === undefined ? [] : [mergedMetrics({ path, service, own: backend, other: SERVICE_METRICS_CLUSTER })]
+    service === undefined ? [] : [mergedMetricsFilter({ path, service, own: backend, other: SERVICE_METRICS_CLUSTER })]
   return [
     ...shown(
       'envoy_prometheus_metrics_listener',
@@ -262,9 +262,9 @@ function kindOfName(name: string) {
 function statsConfig({ service, datacenter, omitDeprecatedTags }: BootstrapOptions, settings: BootstrapSettings) {
   return {
     stats_tags: [
-      ...fixedTags(settings.tags('envoy_stats_tags')),
-      ...parsedTags({ omitDeprecated: omitDeprecatedTags }),
-      ...fixedTags({
+      ...fixedStatsTags(settings.tags('envoy_stats_tags')),
+      ...extractedStatsTags({ omitDeprecated: omitDeprecatedTags }),
+      ...fixedStatsTags({
         local_cluster: service,
         'consul.source.service': service,
         'consul.source.namespace': 'default',

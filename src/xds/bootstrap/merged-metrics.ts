@@ -40,25 +40,27 @@ const quoted = (text: string): string =>
  * A Lua filter that fetches Envoy's and the application's metrics and concatenates them. If the request to the
  * application fails, the application's metrics are replaced by a comment line, which Prometheus ignores.
  */
-export const mergedMetrics = ({ path, service, own, other }: Merged): HttpFilter => ({
+export const mergedMetricsFilter = ({ path, service, own, other }: Merged): HttpFilter => ({
   name: 'envoy.filters.http.lua',
   typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
     default_source_code: {
       inline_string: `
-function ask(handle, cluster, path)
+function fetch(handle, cluster, path)
   local headers, body = handle:httpCall(
     cluster, {[":method"] = "GET", [":path"] = path, [":authority"] = "127.0.0.1"}, "", ${TIMEOUT_MS})
   return headers[":status"], body or ""
 end
 function envoy_on_request(handle)
   if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${quoted(path)} then return end
-  local status, text = ask(handle, "${own}", "${ENVOY_METRICS_PATH}")
+  local status, text = fetch(handle, "${own}", "${ENVOY_METRICS_PATH}")
   if status ~= "200" then
     handle:respond({[":status"] = "503"}, text)
     return
   end
-  local answered, metrics = ask(handle, "${other}", ${quoted(service.path)})
-  if answered ~= "200" then metrics = "# the application answers " .. answered .. " to the question for its metrics\\n" end
+  local app_status, metrics = fetch(handle, "${other}", ${quoted(service.path)})
+  if app_status ~= "200" then
+    metrics = "# the application answers " .. app_status .. " to the question for its metrics\\n"
+  end
   handle:respond({[":status"] = "200", ["content-type"] = "text/plain; version=0.0.4"}, text .. metrics)
 end
 `,

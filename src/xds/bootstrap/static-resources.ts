@@ -50,7 +50,7 @@ export interface AdminPathListener {
 }
 
 /** Returns a listener that serves only the given paths, so that the rest of the admin interface stays private. */
-export function pathListener(options: AdminPathListener): Listener {
+export function buildAdminPathListener(options: AdminPathListener): Listener {
   const { name, statPrefix, at, match, cluster, path, extraRoutes = [], filters = [] } = options
   const routes = [
     { match, route: { cluster, prefix_rewrite: path } },

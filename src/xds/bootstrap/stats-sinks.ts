@@ -2,7 +2,7 @@
  * Stats sinks that Envoy pushes its metrics to: StatsD, DogStatsD and the telemetry collector.
  */
 import { isIP } from 'node:net'
-import { collectorSocket } from '#mesh'
+import { telemetryCollectorSocketPath } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
 import { type BootstrapSettings, invalidSetting } from './settings.ts'
@@ -52,7 +52,13 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
     clusters:
       folder === undefined
         ? []
-        : [singleEndpointCluster(COLLECTOR_CLUSTER, { pipe: { path: collectorSocket(folder, proxyId) } }, HTTP2)],
+        : [
+            singleEndpointCluster(
+              COLLECTOR_CLUSTER,
+              { pipe: { path: telemetryCollectorSocketPath(folder, proxyId) } },
+              HTTP2,
+            ),
+          ],
   }
 }
 

@@ -41,7 +41,7 @@ const UPSTREAM: Readonly<Record<string, string>> = {
 }
 
 /** Tags that are extracted from metric names. */
-export function parsedTags({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
+export function extractedStatsTags({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
   const parts = Object.entries(TARGET)
   const destination = parts.map(([part, expression]) => ({
     regex: `${CLUSTER}${part === 'peer' ? '' : PASSTHROUGH_PREFIX}${expression}`,
@@ -55,5 +55,5 @@ export function parsedTags({ omitDeprecated }: { readonly omitDeprecated: boolea
 }
 
 /** Tags that have the same value on all metrics of a proxy. */
-export const fixedTags = (tags: Readonly<Record<string, string>>): TagSpecifier[] =>
+export const fixedStatsTags = (tags: Readonly<Record<string, string>>): TagSpecifier[] =>
   Object.entries(tags).map(([tag_name, fixed_value]) => ({ tag_name, fixed_value }))

@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { systemClock as clock, Metrics, silentLogger } from '#base'
-import { entryFromValue, storedEntry } from '#mesh'
+import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
@@ -93,7 +93,7 @@ test('denied connections are closed even if the stream broke right after the new
   const first = tables()
   await first.next()
   const deny = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'guest', Action: 'deny' }] }
-  await dc1.state.write((tx) => tx.putConfigEntry(storedEntry(entryFromValue(deny))))
+  await dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(deny))))
   const { value: last } = await first.next()
   assert.equal(last?.closes, false)
   await first.return()

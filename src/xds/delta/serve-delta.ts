@@ -13,7 +13,7 @@ import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher } from '#proxy
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
-import { plainResourcesFor, resourcesFor } from '../resources-for.ts'
+import { fallbackResourcesFor, resourcesFor } from '../resources-for.ts'
 import { Revocation, withRevocation } from '../revocation/revocation.ts'
 import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
@@ -253,7 +253,7 @@ class DeltaSession {
     const { desired, problems } =
       this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, treatment)
     const onProblem = () => undefined
-    const plain = () => withRevocation(proxyConfig, plainResourcesFor(proxyConfig, { ...context, onProblem }))
+    const plain = () => withRevocation(proxyConfig, fallbackResourcesFor(proxyConfig, { ...context, onProblem }))
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
     this.#hasSubstitutes = substitutes !== undefined
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))

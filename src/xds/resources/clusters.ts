@@ -5,7 +5,7 @@ import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
-import { discoveryOf, edsResourcesOf } from './discovery.ts'
+import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { isRemote, targetOutlierDetection } from './outlier-detection.ts'
@@ -75,7 +75,7 @@ function targetCluster(
   const thresholds = { ...upstreamLimits(upstream), ...(isRemote(Datacenter, target) ? RETRY_BUDGET : {}) }
   return {
     name: Name,
-    ...discoveryOf(Name, Endpoints),
+    ...clusterDiscoverySettings(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
     ...loadBalancingConfig(balancer),
     circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },

@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentDestination } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { discoveryOf, edsResourcesOf } from './discovery.ts'
+import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { httpConnectionManager, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from './kinds.ts'
@@ -113,7 +113,7 @@ function exceptAt(ports: readonly number[]): Predicate {
 export const destinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
     name: Name,
-    ...discoveryOf(Name, Endpoints),
+    ...clusterDiscoverySettings(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
     outlier_detection: gatewayOutlierDetection(Endpoints),

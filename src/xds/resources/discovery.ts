@@ -29,7 +29,7 @@ const named = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) =>
 const hasHostNames = (endpoints: readonly ResolvedEndpoint[]) => named.get(endpoints).length > 0
 
 /** Returns a cluster's discovery settings. */
-export function discoveryOf(
+export function clusterDiscoverySettings(
   name: string,
   endpoints: readonly ResolvedEndpoint[],
   dnsType: DnsDiscoveryType = 'STRICT_DNS',

@@ -8,7 +8,7 @@ import { ADS, speaksHttp2 } from './values.ts'
 type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 
 /** Options for an HTTP connection manager. */
-export interface HttpHandling {
+export interface HttpConnectionManagerOptions {
   readonly statPrefix: string
   readonly protocol: string
   /** An inline route configuration, or its name for RDS. */
@@ -35,7 +35,13 @@ const GRPC_FILTERS: readonly HttpFilter[] = [
 ]
 
 /** Builds an HTTP connection manager filter. */
-export function httpConnectionManager({ statPrefix, protocol, routes, filters = [], more = {} }: HttpHandling): Filter {
+export function httpConnectionManager({
+  statPrefix,
+  protocol,
+  routes,
+  filters = [],
+  more = {},
+}: HttpConnectionManagerOptions): Filter {
   return {
     name: 'envoy.filters.network.http_connection_manager',
     typed_config: typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {

@@ -4,12 +4,12 @@
  * Request normalization, XFCC handling and intentions are applied only here, so that no listener can miss one of them.
  */
 import type { PublicListener } from '#mesh'
-import { type HttpHandling, httpConnectionManager } from './http-manager.ts'
+import { type HttpConnectionManagerOptions, httpConnectionManager } from './http-manager.ts'
 import { type Access, httpRbacFilter } from './intentions.ts'
 import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import type { Manager } from './listener-settings.ts'
-import { REQUEST_READER, requestReader } from './request-reader.ts'
+import { intentionLuaFilter, REQUEST_READER } from './request-reader.ts'
 
 /** The HTTP settings of the `mesh` config entry. */
 export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
@@ -18,7 +18,7 @@ export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
  * Options for one inbound HTTP listener or filter chain. The filters in `filters` run after the filters that enforce
  * intentions.
  */
-export interface InboundHandling extends Omit<HttpHandling, 'more'> {
+export interface InboundConnectionManagerOptions extends Omit<HttpConnectionManagerOptions, 'more'> {
   readonly mesh: MeshHttp
   /** The destination service's intentions; undefined if the clients are outside the mesh. */
   readonly access: Access | undefined
@@ -35,7 +35,7 @@ export function inboundConnectionManager({
   forwardsCaller,
   filters = [],
   ...handling
-}: InboundHandling): Filter {
+}: InboundConnectionManagerOptions): Filter {
   return httpConnectionManager({
     ...handling,
     filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
@@ -76,7 +76,7 @@ export function inboundOverrides(manager: Manager, listener: Access & MeshHttp):
 function accessFilters(access: Access, rbacName?: string): HttpFilter[] {
   return [
     ...jwtAuthnFilter(access),
-    requestReader(access.Rules),
+    intentionLuaFilter(access.Rules),
     { ...httpRbacFilter(access), ...(rbacName ? { name: rbacName } : {}) },
   ]
 }

@@ -89,7 +89,7 @@ function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
     const filter_chain_match = { server_names: [SNI.toLowerCase()] }
     if (Port === Public.LocalApp.Port) return [{ filter_chain_match, ...defaultPortChain(proxyConfig) }]
     if (isGuarded) return []
-    const filters = publicFilters({ ...Public, Protocol: 'tcp' }, Config, { cluster: portCluster(Name) })
+    const filters = publicFilters({ ...Public, Protocol: 'tcp' }, Config, { cluster: namedPortClusterName(Name) })
     const transport_socket = downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(Public, TrustDomain))
     return [{ filter_chain_match, filters, transport_socket }]
   })
@@ -111,7 +111,7 @@ export function unservedPortChains({ Public, Service, TLS, TrustDomain }: Sideca
 }
 
 /** The cluster name for a named port. */
-export const portCluster = (name: string) => `${LOCAL_APP_CLUSTER}_${name}`
+export const namedPortClusterName = (name: string) => `${LOCAL_APP_CLUSTER}_${name}`
 
 /** The ALPN protocols that an L7 listener offers. */
 export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =>
@@ -197,7 +197,12 @@ export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
     ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
   }))
   const named = Public.Ports.filter(({ Port }) => Port !== LocalApp.Port).map(({ Name, Port }) =>
-    staticCluster(portCluster(Name), addressOf({ Address: LocalApp.Address, Port }), LocalApp.ConnectTimeoutMs, 'tcp'),
+    staticCluster(
+      namedPortClusterName(Name),
+      addressOf({ Address: LocalApp.Address, Port }),
+      LocalApp.ConnectTimeoutMs,
+      'tcp',
+    ),
   )
   return [app, ...named, ...exposed, ...jwksClusters(Public)]
 }

@@ -16,7 +16,7 @@ import { inboundConnectionManager, type MeshHttp } from './inbound-http.ts'
 import { ingressSecrets, ingressTls } from './ingress-tls.ts'
 import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { upstreamFilter } from './outbound.ts'
-import { headerChanges, routesOf } from './routes.ts'
+import { routesOf, toEnvoyHeaderFields } from './routes.ts'
 import { secretsOf } from './tls.ts'
 import { addressOf } from './values.ts'
 
@@ -75,5 +75,5 @@ const virtualHost = (host: IngressHost, upstream: ResolvedUpstream | undefined) 
   name: host.Name,
   domains: host.Domains,
   routes: upstream ? routesOf(upstream) : [],
-  ...headerChanges(host),
+  ...toEnvoyHeaderFields(host),
 })

@@ -12,9 +12,9 @@ import {
   EntrySet,
   entryFromValue,
   matchIntentions,
+  normalizeAndHashEntry,
   type SidecarConfig,
   serviceSpiffeId,
-  storedEntry,
 } from '#mesh'
 import type { Message } from '../messages.ts'
 import { callerSanMatchers } from './caller-sans.ts'
@@ -28,7 +28,7 @@ const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAI
 
 /** The config of front's sidecar for these entries. */
 function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarConfig {
-  const source = new EntrySet(entries.map((entry) => storedEntry(entryFromValue(entry))))
+  const source = new EntrySet(entries.map((entry) => normalizeAndHashEntry(entryFromValue(entry))))
   return buildSidecarConfig({
     datacenter: 'dc1',
     trustDomain: TRUST_DOMAIN,

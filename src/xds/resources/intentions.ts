@@ -10,7 +10,7 @@ import { foldCase } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { tokenConditions } from './json-web-tokens.ts'
+import { jwtConditionsByProvider } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import { allOfPermissions, INVALID_REQUEST, type Permission, toRbacPermission } from './request-conditions.ts'
 import { hasHttpConditions } from './request-reader.ts'
@@ -178,7 +178,7 @@ const NOBODY = { not_id: { any: true } } satisfies Principal
 const allIds = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { and_ids: { ids } })
 
 function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): Permission {
-  const rules = tokenConditions(requirement, providers).map((all) =>
+  const rules = jwtConditionsByProvider(requirement, providers).map((all) =>
     allOfPermissions(all.map((metadata) => ({ metadata }))),
   )
   return rules.length === 0 ? NOTHING : rules.length === 1 ? rules[0]! : { or_rules: { rules } }
@@ -191,7 +191,9 @@ function tokenPrincipal(
 ): Principal {
   return allIds(
     requirementsOf(rule, permission).map((requirement) => {
-      const ids = tokenConditions(requirement, providers).map((all) => allIds(all.map((metadata) => ({ metadata }))))
+      const ids = jwtConditionsByProvider(requirement, providers).map((all) =>
+        allIds(all.map((metadata) => ({ metadata }))),
+      )
       return ids.length === 0 ? NOBODY : ids.length === 1 ? ids[0]! : { or_ids: { ids } }
     }),
   )

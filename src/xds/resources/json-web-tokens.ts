@@ -158,7 +158,7 @@ function rootsOf(cluster: RemoteKeys['JWKSCluster']): TrustedRoots | undefined {
  * Returns the conditions on a verified JWT, one list per provider. A JWT is accepted if it meets all conditions of at
  * least one provider. An unknown provider matches no JWT, so if all providers are unknown, nothing matches.
  */
-export const tokenConditions = (
+export const jwtConditionsByProvider = (
   requirement: JwtRequirement,
   providers: readonly JwtProvider[],
 ): readonly (readonly MetadataMatcher[])[] =>

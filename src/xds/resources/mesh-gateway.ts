@@ -14,7 +14,7 @@ import {
   serverSni,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { discoveryOf, dnsDiscoveryType, edsResourcesOf, fastDnsCluster } from './discovery.ts'
+import { clusterDiscoverySettings, dnsDiscoveryType, edsResourcesOf, fastDnsCluster } from './discovery.ts'
 import { tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { instanceOutlierDetection } from './outlier-detection.ts'
@@ -128,7 +128,7 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
 
 const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
-  ...discoveryOf(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
+  ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
   connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
   outlier_detection: instanceOutlierDetection(endpoints),
   ...PANIC_MODE_DISABLED,
@@ -136,7 +136,7 @@ const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: 
 
 const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
-  ...discoveryOf(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'), fastDnsCluster),
+  ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'), fastDnsCluster),
   connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
   ...REMOTE_GATEWAY_SETTINGS,
 })

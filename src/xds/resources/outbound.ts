@@ -4,7 +4,7 @@
 import { isL7Protocol, PREPARED_QUERY_PREFIX, type ResolvedUpstream, type SidecarConfig } from '#mesh'
 import { httpConnectionManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
-import { chainRoutes } from './routes.ts'
+import { upstreamRouteConfiguration } from './routes.ts'
 import { addressOf, connectionBalance } from './values.ts'
 
 /** Returns all upstreams: explicit ones with their own listeners, and implicit ones that are reached by virtual IP. */
@@ -31,7 +31,7 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isL7Protocol(upstream.Protocol)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
-  return [chainRoutes(upstream, routeConfigName(proxyConfig, upstream), host)]
+  return [upstreamRouteConfiguration(upstream, routeConfigName(proxyConfig, upstream), host)]
 }
 
 /**

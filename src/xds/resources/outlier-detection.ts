@@ -93,7 +93,7 @@ export function targetOutlierDetection(
  * The inputs of outlier detection. Two versions of a cluster with equal inputs get the same outlier detection, whatever
  * the upstream's configuration.
  */
-export const outlierInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
+export const outlierDetectionInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
   Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
 
 /** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */

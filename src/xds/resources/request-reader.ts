@@ -47,7 +47,7 @@ export const hasHttpConditions = ({ Permissions }: IntentionRule): boolean =>
  * Returns the Lua filter for a service's intentions. If no intention needs the filter, the filter is still present but
  * disabled, so that routes can later enable the filter on connections that are already open (route-rbac.ts).
  */
-export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
+export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'
   if (!rules.some(hasHttpConditions)) {
     // The filter is optional, so that an Envoy built without Lua can still serve services whose intentions do not need

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HeaderModifiers } from '#codec'
-import { headerChanges } from './routes.ts'
+import { toEnvoyHeaderFields } from './routes.ts'
 
 function sent(value: string): (string | undefined)[] {
   const changes = HeaderModifiers.of({ Add: { a: value }, Set: { b: value } })
-  const route = headerChanges({ RequestHeaders: changes, ResponseHeaders: changes })
+  const route = toEnvoyHeaderFields({ RequestHeaders: changes, ResponseHeaders: changes })
   const all = [...(route.request_headers_to_add ?? []), ...(route.response_headers_to_add ?? [])]
   return [...new Set(all.map(({ header }) => header?.value))]
 }

@@ -26,7 +26,7 @@ const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
 /** The route configuration of an upstream. */
-export function chainRoutes(upstream: ResolvedUpstream, name: string, host: string): RouteConfiguration {
+export function upstreamRouteConfiguration(upstream: ResolvedUpstream, name: string, host: string): RouteConfiguration {
   return {
     name,
     virtual_hosts: [{ name: host, domains: ['*'], routes: routesOf(upstream) }],
@@ -57,7 +57,7 @@ function routeTo(
 ): Route[] {
   const node = upstream.Chain.Nodes?.[nodeName]
   if (!node) return []
-  const headers = headerChanges(destination)
+  const headers = toEnvoyHeaderFields(destination)
   if (node.Type === 'splitter') {
     const groups = splitGroups(upstream, node.Splits ?? [], destination)
     return splitRoutes(groups, match).map((route) => ({ ...route, ...headers }))
@@ -93,7 +93,7 @@ function splitGroups(
     const key = JSON.stringify(action)
     const group = groups.get(key) ?? { action, clusters: [], weight: 0 }
     const weight = Math.round(split.Weight * (TOTAL_WEIGHT / 100))
-    group.clusters.push({ name, weight, ...headerChanges(split.Definition ?? undefined) })
+    group.clusters.push({ name, weight, ...toEnvoyHeaderFields(split.Definition ?? undefined) })
     group.weight += weight
     groups.set(key, group)
   }
@@ -200,7 +200,7 @@ export interface HeaderChanges {
 }
 
 /** Converts header modifiers to the fields of an Envoy route or weighted cluster. */
-export function headerChanges(
+export function toEnvoyHeaderFields(
   changes: HeaderChanges | undefined,
 ): Pick<
   Route,

@@ -11,7 +11,7 @@ import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type 
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { loadBalancingConfig } from './clusters.ts'
-import { discoveryOf, dnsCluster, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
+import { clusterDiscoverySettings, dnsCluster, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
 import { singleClusterRoutes, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
@@ -119,7 +119,7 @@ function clusterOf(
   const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
   return {
     name,
-    ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
+    ...(IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType)),
     connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.

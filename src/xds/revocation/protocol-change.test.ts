@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER, namedPortClusterName } from '../resources/inbound.ts'
 import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
@@ -23,7 +23,7 @@ test('connections are closed when a service changes to HTTP, but not when it los
 })
 
 test("the interim cluster for requests does not collide with a named port's cluster", () => {
-  const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: portCluster('next') }]
+  const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: namedPortClusterName('next') }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
   const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP_CLUSTER }], endpoints: [] }
   const names = withLegacyClusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)

@@ -19,7 +19,7 @@ import {
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
-import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER, namedPortClusterName } from '../resources/inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
@@ -59,7 +59,7 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
   const { Public, Service } = proxyConfig
   const clusters = [
     ...(isL7Protocol(Public.Protocol) ? [] : [LOCAL_APP_CLUSTER]),
-    ...Public.Ports.filter(({ Port }) => Port !== Public.LocalApp.Port).map(({ Name }) => portCluster(Name)),
+    ...Public.Ports.filter(({ Port }) => Port !== Public.LocalApp.Port).map(({ Name }) => namedPortClusterName(Name)),
   ]
   return clusters.length === 0 ? [] : [{ service: Service, said: Public, clusters }]
 }

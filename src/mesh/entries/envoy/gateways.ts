@@ -10,11 +10,11 @@ import {
   cipherSuitesProblem,
   type EntryCheck,
   field,
-  headerModifierProblems,
   items,
   type Problems,
   required,
   serverNameProblem,
+  validateRequestAndResponseHeaders,
 } from './values.ts'
 
 const MAX_DOMAIN_CHARACTERS = 260
@@ -52,7 +52,7 @@ export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, c
     yield* linkProblems(services, check)
     yield* hostProblems(name, listener)
     for (const [at, service] of services) {
-      yield* headerModifierProblems(at, service)
+      yield* validateRequestAndResponseHeaders(at, service)
       yield* limitProblems(at, service)
     }
   }
@@ -79,7 +79,7 @@ function* hostProblems(name: string, { Port, Services }: IngressListener): Probl
   }
 }
 
-export function* terminatingProblems({ Services }: TerminatingGateway, check: EntryCheck): Problems {
+export function* terminatingGatewayProblems({ Services }: TerminatingGateway, check: EntryCheck): Problems {
   const services = items('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {

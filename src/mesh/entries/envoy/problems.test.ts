@@ -10,15 +10,16 @@ import {
   EntrySet,
   entryFromValue,
   newRegistrationProblem,
+  normalizeAndHashEntry,
   regexProblem,
   removeIntention,
-  storedEntry,
   upsertIntention,
 } from '../../index.ts'
 
 const HTTP = { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }
 /** Entries stored without validation, as after a snapshot restore or replication from the primary datacenter. */
-const stored = (...bodies: object[]) => new EntrySet([HTTP, ...bodies].map((body) => storedEntry(entryFromValue(body))))
+const stored = (...bodies: object[]) =>
+  new EntrySet([HTTP, ...bodies].map((body) => normalizeAndHashEntry(entryFromValue(body))))
 const write = (body: object, entries = stored()) => checkWrite(entries, entryFromValue({ Name: 'web', ...body }), 'dc1')
 
 const source = (Name: string, http: object) => ({ Name, Permissions: [{ Action: 'allow', HTTP: http }] })

@@ -6,7 +6,7 @@
  * loaded, restored from a snapshot or replicated are not.
  */
 import type { ConfigEntry } from '#codec'
-import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingProblems } from './gateways.ts'
+import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingGatewayProblems } from './gateways.ts'
 import { fileCertificateProblems, inlineCertificateProblems, jwtProviderProblems } from './keys.ts'
 import { meshProblems, proxyDefaultsProblems, serviceDefaultsProblems } from './proxies.ts'
 import { httpRouteProblems, intentionProblems, resolverProblems, routerProblems, splitterProblems } from './routing.ts'
@@ -33,7 +33,7 @@ export function envoyProblems(entry: ConfigEntry, datacenter: string): Iterable<
     case 'ingress-gateway':
       return ingressProblems(entry, check)
     case 'terminating-gateway':
-      return terminatingProblems(entry, check)
+      return terminatingGatewayProblems(entry, check)
     case 'api-gateway':
       return apiGatewayProblems(entry)
     case 'http-route':

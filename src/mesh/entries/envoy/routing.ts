@@ -20,12 +20,12 @@ import {
   durationProblem,
   type EntryCheck,
   field,
-  headerChangeProblems,
-  headerModifierProblems,
   items,
   type Problems,
   required,
   uint32Problem,
+  validateHeaderModifiers,
+  validateRequestAndResponseHeaders,
 } from './values.ts'
 
 const MAX_QUERY_NAME_BYTES = 1024
@@ -91,14 +91,14 @@ export function* routerProblems(entry: ServiceRouter, check: EntryCheck): Proble
     yield* check.service(`${at}.Service`, Destination.Service || entry.Name, { subset: Destination.ServiceSubset })
     yield* field(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
     yield* retryProblems(at, Destination)
-    yield* headerModifierProblems(at, Destination)
+    yield* validateRequestAndResponseHeaders(at, Destination)
   }
 }
 
 export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Problems {
   for (const [at, split] of items('Splits', entry.Splits)) {
     yield* check.service(`${at}.Service`, split.Service || entry.Name, { subset: split.ServiceSubset })
-    yield* headerModifierProblems(at, split)
+    yield* validateRequestAndResponseHeaders(at, split)
   }
 }
 
@@ -173,7 +173,7 @@ function* filterProblems(name: string, { Filters, ResponseFilters }: Filtered): 
     ...items(`${name}.Filters.Headers`, Filters.Headers),
     ...items(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
   ]
-  for (const [at, changes] of modifiers) yield* headerChangeProblems(at, changes)
+  for (const [at, changes] of modifiers) yield* validateHeaderModifiers(at, changes)
   yield* field(`${name}.Filters.URLRewrite.Path`, controlCharacterProblem(Filters.URLRewrite?.Path ?? ''))
   if (Filters.RetryFilter) yield* retryProblems(`${name}.Filters.RetryFilter`, Filters.RetryFilter)
 }

@@ -94,7 +94,7 @@ export function addressProblem(address: string): string | undefined {
 }
 
 /** Checks the headers that are added, set and removed. */
-export function* headerChangeProblems(name: string, changes: HeaderModifiers | null): Problems {
+export function* validateHeaderModifiers(name: string, changes: HeaderModifiers | null): Problems {
   if (changes === null) return
   for (const action of ['Add', 'Set'] as const) {
     for (const [header, value] of Object.entries(changes[action] ?? {})) {
@@ -114,12 +114,12 @@ export function* addedHeaderCountProblems(name: string, all: readonly HeaderModi
 }
 
 /** Checks `RequestHeaders` and `ResponseHeaders`. */
-export function* headerModifierProblems(
+export function* validateRequestAndResponseHeaders(
   name: string,
   changes: { readonly RequestHeaders: HeaderModifiers | null; readonly ResponseHeaders: HeaderModifiers | null },
 ): Problems {
-  yield* headerChangeProblems(`${name}.RequestHeaders`, changes.RequestHeaders)
-  yield* headerChangeProblems(`${name}.ResponseHeaders`, changes.ResponseHeaders)
+  yield* validateHeaderModifiers(`${name}.RequestHeaders`, changes.RequestHeaders)
+  yield* validateHeaderModifiers(`${name}.ResponseHeaders`, changes.ResponseHeaders)
 }
 
 /** TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. */
