@@ -56,18 +56,23 @@ export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,
   destinationSni,
+  type EndpointSelection,
   isL7Protocol,
   PREPARED_QUERY_PREFIX,
   parseUpstreamId,
   portSni,
   SIDECAR_RULES_CHECK_PREFIX,
+  selectionSni,
   serverSni,
+  serviceHostName,
   servicePortName,
   serviceSni,
   serviceSpiffeId,
   upstreamId,
 } from './names.ts'
+export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
+export * from './pod-registration.ts'
 export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
 export {

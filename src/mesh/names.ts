@@ -30,6 +30,21 @@ export function portSni(trustDomain: string, port: string, { service, datacenter
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
+/** A service, narrowed to a subset or to one pod, and to a named port. Empty fields select everything or the default. */
+export interface EndpointSelection extends DestinationService {
+  readonly subset: string
+  /** A pod's host name. It takes precedence over `subset`. */
+  readonly host: string
+  readonly port: string
+}
+
+/** The SNI `[<port>.port.][<host>.pod. | <subset>.]<service SNI>`. */
+export function selectionSni(trustDomain: string, { host, port, ...target }: EndpointSelection): string {
+  const instances =
+    host === '' ? serviceSni(trustDomain, target) : `${host}.pod.${serviceSni(trustDomain, { ...target, subset: '' })}`
+  return port === '' ? instances : `${port}.port.${instances}`
+}
+
 /** The SNI that a proxy sends to a terminating gateway to reach an external destination address. */
 export function destinationSni(trustDomain: string, service: string, datacenter: string, address: string): string {
   return `destination.${address.replaceAll(/[.:]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
@@ -70,6 +85,7 @@ export interface DestinationService {
   readonly datacenter: string
 }
 
+const HOST_MARK = '?host='
 const PORT_MARK = '?port='
 const DATACENTER_MARK = '?dc='
 
@@ -77,16 +93,21 @@ const DATACENTER_MARK = '?dc='
 export const servicePortName = (service: string, port: string): string =>
   port === '' ? service : `${service}${PORT_MARK}${port}`
 
+/** Joins a service name and an optional pod host name. */
+export const serviceHostName = (service: string, host: string): string =>
+  host === '' ? service : `${service}${HOST_MARK}${host}`
+
 /** Returns an upstream's ID: the destination, plus its datacenter if that differs from the local one. */
 export function upstreamId(called: string, datacenter: string, here: string): string {
   return datacenter === here ? called : `${called}${DATACENTER_MARK}${datacenter}`
 }
 
-/** Parses an upstream ID relative to the local datacenter `here`. `port` is empty if the ID has no port name. */
-export function parseUpstreamId(id: string, here: string): DestinationService & { readonly port: string } {
+/** Parses an upstream ID relative to the local datacenter `here`. `host` and `port` are empty if the ID has none. */
+export function parseUpstreamId(id: string, here: string): Omit<EndpointSelection, 'subset'> {
   const [called, datacenter = here] = splitLast(id, DATACENTER_MARK)
-  const [service, port = ''] = splitLast(called, PORT_MARK)
-  return { service, port, datacenter }
+  const [instances, port = ''] = splitLast(called, PORT_MARK)
+  const [service, host = ''] = splitLast(instances, HOST_MARK)
+  return { service, host, port, datacenter }
 }
 
 function splitLast(text: string, mark: string): readonly [string, string?] {

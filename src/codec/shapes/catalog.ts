@@ -52,6 +52,8 @@ export const ServicePort = struct('ServicePort', {
   Port: int,
   /** Whether this port is used when a downstream specifies no port name. */
   Default: jsonOmitEmpty(bool),
+  /** Hanse extension: the port's protocol, from the `appProtocol` of a Kubernetes Service. Empty if unspecified. */
+  Protocol: wireOmitEmpty(jsonOmitEmpty(string)),
 })
 export type ServicePort = ReturnType<typeof ServicePort.of>
 

@@ -5,6 +5,7 @@ import { bool, list, pointer, string, struct, wireOmitEmpty } from '../schema/sc
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { DestinationConfig } from './config-entries-defaults.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'
+import { KubernetesService } from './kubernetes-service.ts'
 
 /** A service's virtual IP in this datacenter. */
 export const ServiceVirtualIp = struct('VirtualAddress', {
@@ -40,6 +41,13 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   Service: string,
   /** The name of one of the service's ports, or empty for the service as a whole. */
   Port: wireOmitEmpty(string),
+  /** The host name of one of the service's pods, or empty for all instances. */
+  Host: wireOmitEmpty(string),
+  /**
+   * The Kubernetes Services that lead to the service. For a named port, a single pod or another datacenter, only the
+   * Service that applies to virtual IPs is listed, without its ClusterIPs and hosts.
+   */
+  Kubernetes: wireOmitEmpty(list(KubernetesService)),
   Datacenter: string,
   /** The service's virtual IP in this datacenter. */
   Address: string,

@@ -16,6 +16,8 @@ export const INJECTION_KEYS = {
   transparentProxyStatus: `${PREFIX}transparent-proxy-status`,
   ipv6Status: `${PREFIX}transparent-proxy-ipv6-status`,
   exposedPaths: `${PREFIX}exposed-paths`,
+  /** `enabled` if the pod was injected with `global.enableConsulNamespaces`, and so logs in with a pod-bound token. */
+  namespacesStatus: `${PREFIX}namespaces-status`,
 } as const
 
 /** Value of the managed-by label. Dashboards select pods by it. */

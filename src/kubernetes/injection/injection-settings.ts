@@ -12,6 +12,13 @@ export const InjectionSettings = struct('InjectionSettings', {
   allowNamespaces: list(string),
   /** Namespaces whose pods are never injected. Takes precedence over `allowNamespaces`. */
   denyNamespaces: list(string),
+  /** `global.enableConsulNamespaces`: whether service names are qualified with their Kubernetes namespace. */
+  qualifiedNames: bool,
+  /**
+   * The step of the migration from flat to qualified names: `prepare`, `switch`, or empty outside a migration. In both
+   * steps, services and config entries exist under both names. Callers use the flat names in `prepare`.
+   */
+  nameMigration: string,
   transparentProxy: bool,
   overwriteProbes: bool,
   redirectIPv6: bool,

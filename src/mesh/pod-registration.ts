@@ -1,0 +1,15 @@
+/**
+ * The keys in a pod's catalog registrations that the Kubernetes controller writes and the servers read.
+ */
+
+/** Service meta key with the pod's host name, if the pod can be called individually. */
+export const POD_HOSTNAME_META = 'k8s-hostname'
+/** Service meta key with the pod's UID. */
+export const POD_UID_META = 'pod-uid'
+/**
+ * `Proxy.Config` key with the IDs of further sidecar registrations on the same node. The same Envoy serves their
+ * inbound traffic on the same port, each with its own certificate and intentions.
+ */
+export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
+/** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
+export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
