@@ -14,8 +14,8 @@ import {
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
-import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extAuthz } from './ext-authz.ts'

@@ -4,9 +4,9 @@
 import type { ExtensionTarget, GrpcTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
-import { http2Options } from '../resources/inbound.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
+import { http2Options } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
 export type Direction = 'inbound' | 'outbound'

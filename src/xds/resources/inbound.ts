@@ -1,27 +1,20 @@
 /**
- * A sidecar's inbound resources: the public mTLS listener, the listeners for exposed paths, and the clusters for the
- * local application.
+ * A sidecar's inbound resources: the public mTLS listener and the clusters for the local application.
  */
-import {
-  type ExposedCheck,
-  type ExposedPath,
-  exposedPathsAndChecks,
-  isL7Protocol,
-  type PublicListener,
-  type SidecarConfig,
-} from '#mesh'
+import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { httpConnectionManager, singleClusterRoutes, tcpProxy } from './http-manager.ts'
+import { exposedClusters } from './exposed-paths.ts'
+import { singleClusterRoutes, tcpProxy } from './http-manager.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
-import type { Cluster, Filter, FilterChain, HttpFilter, Listener, TransportSocket } from './kinds.ts'
+import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from './kinds.ts'
+import { atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
 import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
 import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_INSPECTOR } from './values.ts'
 
-export const LOCAL_APP_CLUSTER = 'local_app'
 const PUBLIC_LISTENER = 'public_listener'
 /**
  * Extracts the downstream service's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use
@@ -180,116 +173,13 @@ export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Public } = proxyConfig
   const { LocalApp, MaxInboundConnections, Protocol } = Public
   const app = {
-    ...staticCluster(LOCAL_APP_CLUSTER, addressOf(LocalApp), LocalApp.ConnectTimeoutMs, Protocol),
+    ...localCluster(LOCAL_APP_CLUSTER, LocalApp, Protocol),
     ...(MaxInboundConnections === 0
       ? {}
       : { circuit_breakers: { thresholds: [{ max_connections: MaxInboundConnections }] } }),
   }
-  const others = exposedPathsAndChecks(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
-  const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
-  const exposed = [...ports].map(([Port, protocol]) => ({
-    ...staticCluster(
-      exposedCluster(Port),
-      addressOf({ Address: LocalApp.Address, Port }),
-      LocalApp.ConnectTimeoutMs,
-      protocol,
-    ),
-    ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
-  }))
   const named = Public.Ports.filter(({ Port }) => Port !== LocalApp.Port).map(({ Name, Port }) =>
-    staticCluster(
-      namedPortClusterName(Name),
-      addressOf({ Address: LocalApp.Address, Port }),
-      LocalApp.ConnectTimeoutMs,
-      'tcp',
-    ),
+    localCluster(namedPortClusterName(Name), atPort(LocalApp, Port), 'tcp'),
   )
-  return [app, ...named, ...exposed, ...jwksClusters(Public)]
-}
-
-/** A static cluster for one local address. */
-function staticCluster(
-  name: string,
-  address: ReturnType<typeof addressOf>,
-  connectTimeoutMs: number,
-  protocol: string,
-): Cluster {
-  return {
-    name,
-    type: 'STATIC',
-    connect_timeout: seconds(connectTimeoutMs),
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
-    ...http2Options(protocol),
-  }
-}
-
-/** Enables HTTP/2 on a cluster whose protocol requires it. */
-export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_protocol_options'> =>
-  speaksHttp2(protocol)
-    ? {
-        typed_extension_protocol_options: {
-          'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
-            'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
-            { explicit_http_config: { http2_protocol_options: {} } },
-          ),
-        },
-      }
-    : {}
-
-const exposedCluster = (port: number) => `exposed_cluster_${port}`
-
-/**
- * Whether an exposed path can use the main application cluster. The path must be on the application's main port and use
- * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1.
- */
-const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
-  path.LocalPathPort === LocalApp.Port &&
-  path.Protocol !== 'https' &&
-  (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
-
-/**
- * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
- * local address.
- */
-const ANY_CERTIFICATE: TransportSocket = {
-  name: 'tls',
-  typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-    common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
-  }),
-}
-
-/** Returns one listener per exposed path. These paths are reachable without mTLS. */
-export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
-  const { Public } = proxyConfig
-  return exposedPathsAndChecks(proxyConfig).map((path) => {
-    const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
-    const name = `exposed_path_filter_${short}_${path.ListenerPort}`
-    return {
-      name: `exposed_path_${short}:${Public.Address}:${path.ListenerPort}`,
-      address: addressOf({ Address: Public.Address, Port: path.ListenerPort }),
-      filter_chains: [{ ...callersOf(path), filters: [exposedFilter(path, name, Public)] }],
-      traffic_direction: 'INBOUND',
-    }
-  })
-}
-
-/** Restricts the source addresses. Other connections match no filter chain and are closed. */
-function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_match'> {
-  if (Callers.length === 0) return {}
-  const source_prefix_ranges = Callers.map((network) => {
-    const [address_prefix = '', length] = network.split('/')
-    return { address_prefix, prefix_len: Number(length) }
-  })
-  return { filter_chain_match: { source_prefix_ranges } }
-}
-
-function exposedFilter(path: ExposedPath, name: string, listener: PublicListener): Filter {
-  const { Path, LocalPathPort, Protocol } = path
-  const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
-  const routes = [{ match: { path: Path }, route: { cluster } }]
-  return httpConnectionManager({
-    statPrefix: name,
-    protocol: Protocol,
-    routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
-  })
+  return [app, ...named, ...exposedClusters(proxyConfig), ...jwksClusters(Public)]
 }

@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP_CLUSTER, namedPortClusterName } from '../resources/inbound.ts'
+import { namedPortClusterName } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {

@@ -6,8 +6,8 @@
  * clusters with different names.
  */
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { enforcesIntentions, healthCheckResources, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */

@@ -19,8 +19,9 @@ import {
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
-import { LOCAL_APP_CLUSTER, namedPortClusterName } from '../resources/inbound.ts'
+import { namedPortClusterName } from '../resources/inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
 /**

@@ -1,0 +1,84 @@
+/**
+ * The listeners and clusters of a sidecar's exposed paths, which are reachable without mTLS.
+ */
+import {
+  type ExposedCheck,
+  type ExposedPath,
+  exposedPathsAndChecks,
+  type PublicListener,
+  type SidecarConfig,
+} from '#mesh'
+import { typed } from '../messages.ts'
+import { httpConnectionManager } from './http-manager.ts'
+import type { Cluster, Filter, FilterChain, Listener, TransportSocket } from './kinds.ts'
+import { atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
+import { addressOf, speaksHttp2 } from './values.ts'
+
+/** Returns the clusters of the exposed paths that cannot use the main application cluster. */
+export function exposedClusters(proxyConfig: SidecarConfig): Cluster[] {
+  const { Public } = proxyConfig
+  const others = exposedPathsAndChecks(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
+  const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
+  return [...ports].map(([port, protocol]) => ({
+    ...localCluster(exposedCluster(port), atPort(Public.LocalApp, port), protocol),
+    ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
+  }))
+}
+
+const exposedCluster = (port: number) => `exposed_cluster_${port}`
+
+/**
+ * Whether an exposed path can use the main application cluster. The path must be on the application's main port and use
+ * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1.
+ */
+const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
+  path.LocalPathPort === LocalApp.Port &&
+  path.Protocol !== 'https' &&
+  (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
+
+/**
+ * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
+ * local address.
+ */
+const ANY_CERTIFICATE: TransportSocket = {
+  name: 'tls',
+  typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
+  }),
+}
+
+/** Returns one listener per exposed path. These paths are reachable without mTLS. */
+export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
+  const { Public } = proxyConfig
+  return exposedPathsAndChecks(proxyConfig).map((path) => {
+    const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
+    const name = `exposed_path_filter_${short}_${path.ListenerPort}`
+    return {
+      name: `exposed_path_${short}:${Public.Address}:${path.ListenerPort}`,
+      address: addressOf({ Address: Public.Address, Port: path.ListenerPort }),
+      filter_chains: [{ ...callersOf(path), filters: [exposedFilter(path, name, Public)] }],
+      traffic_direction: 'INBOUND',
+    }
+  })
+}
+
+/** Restricts the source addresses. Other connections match no filter chain and are closed. */
+function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_match'> {
+  if (Callers.length === 0) return {}
+  const source_prefix_ranges = Callers.map((network) => {
+    const [address_prefix = '', length] = network.split('/')
+    return { address_prefix, prefix_len: Number(length) }
+  })
+  return { filter_chain_match: { source_prefix_ranges } }
+}
+
+function exposedFilter(path: ExposedPath, name: string, listener: PublicListener): Filter {
+  const { Path, LocalPathPort, Protocol } = path
+  const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
+  const routes = [{ match: { path: Path }, route: { cluster } }]
+  return httpConnectionManager({
+    statPrefix: name,
+    protocol: Protocol,
+    routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
+  })
+}

@@ -1,0 +1,37 @@
+/**
+ * The Envoy cluster for one port of a sidecar's local application.
+ */
+import type { LocalApp } from '#mesh'
+import { typed } from '../messages.ts'
+import type { Cluster } from './kinds.ts'
+import { addressOf, seconds, speaksHttp2 } from './values.ts'
+
+/** The cluster for the application's main port. */
+export const LOCAL_APP_CLUSTER = 'local_app'
+
+/** The same application at another TCP port. */
+export const atPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port, SocketPath: '' })
+
+/** Builds a static cluster for the application's address. */
+export function localCluster(name: string, app: LocalApp, protocol: string): Cluster {
+  return {
+    name,
+    type: 'STATIC',
+    connect_timeout: seconds(app.ConnectTimeoutMs),
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address: addressOf(app) } }] }] },
+    ...http2Options(protocol),
+  }
+}
+
+/** Enables HTTP/2 on a cluster whose protocol requires it. */
+export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_protocol_options'> =>
+  speaksHttp2(protocol)
+    ? {
+        typed_extension_protocol_options: {
+          'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
+            'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
+            { explicit_http_config: { http2_protocol_options: {} } },
+          ),
+        },
+      }
+    : {}
