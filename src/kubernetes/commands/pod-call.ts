@@ -3,8 +3,8 @@
  */
 import { isReady, type Pod } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { registrarOf, type SelectingService } from '../injection/pod-instances.ts'
 import type { InjectablePod } from '../injection/pods.ts'
+import { registrarOf, type SelectingService } from '../registration/pod-instances.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { installedRelease } from './releases.ts'
 import { execInServer } from './server-exec.ts'

@@ -5,7 +5,7 @@
  * names of objects that are stored in the primary. The controller recognizes the objects that it owns by their
  * description. Names are not enough for that, because some are derived from Gateway names, which users choose.
  */
-import { SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
+import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
 import { type ControllerSettings, type EdgeGateway, isSecondary } from './settings.ts'
 

@@ -53,8 +53,8 @@ import {
   withTransitionTimes,
 } from '../gateway-api/statuses.ts'
 import { CONTENT_HASH_ANNOTATION, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
-import type { ServiceNamespaces } from '../injection/injector.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import {
   type EntryDatacenters,
   isManagedByThisCluster,

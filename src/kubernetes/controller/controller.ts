@@ -16,7 +16,7 @@ import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
-import { CATALOG_RESYNC_MS, PodRegistrations } from '../injection/injector.ts'
+import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 import { APPLICATION_AUTH_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
 import {
   bootstrap,

@@ -3,7 +3,7 @@
  */
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
-import { type PodRegistrationSettings, SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
+import { type PodRegistrationSettings, SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import { applicationBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 

@@ -8,7 +8,8 @@ import { KubeApi, type KubeApiOptions } from '../api/kube-api.ts'
 import { Reconciler } from '../controller/reconciler.ts'
 import { Webhook } from '../controller/webhook.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { CATALOG_RESYNC_MS, PodAdmissions, PodRegistrations } from '../injection/injector.ts'
+import { PodAdmissions } from '../injection/injector.ts'
+import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 
 export interface PodTasksOptions {
   readonly kube: Omit<KubeApiOptions, 'token'>

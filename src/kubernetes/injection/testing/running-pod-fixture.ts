@@ -2,9 +2,10 @@
  * Test fixture for running an injected pod without a cluster: provides its container commands and catalog
  * registrations.
  */
+
+import { registrarOf } from '../../registration/pod-instances.ts'
 import { injectedPod } from '../injected-pod.ts'
 import { InjectionSettings } from '../injection-settings.ts'
-import { registrarOf } from '../pod-instances.ts'
 import { podOptions } from '../pod-options.ts'
 import type { InjectablePod } from '../pods.ts'
 

@@ -11,7 +11,7 @@ import { messageOf } from '#base'
 import { clientError, type HttpClient, listOf, segment } from '#client'
 import { int, list, map, string, struct } from '#codec'
 import { kubernetesError } from '../errors.ts'
-import { SIDECAR_PORTS } from './injected-pod.ts'
+import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { NODE_SUFFIX, POD_MANAGED_BY, type Registration } from './pod-instances.ts'
 

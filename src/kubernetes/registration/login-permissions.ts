@@ -16,7 +16,7 @@ import { HanseError } from '#base'
 import { BINDING_RULES, type HttpClient, listOf } from '#client'
 import { type ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import { Annotations } from './annotations.ts'
+import { Annotations } from '../injection/annotations.ts'
 
 const ROLES = { path: '/v1/acl/roles', kind: listOf(ACLRole) }
 /** The list response omits the policies' rules. */

@@ -7,10 +7,10 @@
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { INIT_CONTAINER } from './injected-pod.ts'
+import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import type { InjectablePod } from '../injection/pods.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { LoginPermissions, PodLogin } from './login-permissions.ts'
-import type { InjectablePod } from './pods.ts'
 
 /**
  * Service names that pods may not register. Traffic for the Hanse servers and for other datacenters is routed to

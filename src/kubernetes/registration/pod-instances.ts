@@ -8,12 +8,12 @@
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
 import { isReady, type Service } from '../api/resources.ts'
-import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from './annotations.ts'
-import { SIDECAR_PORTS } from './injected-pod.ts'
-import type { InjectionSettings } from './injection-settings.ts'
+import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
+import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { type PodOptions, podOptions } from '../injection/pod-options.ts'
+import type { InjectablePod } from '../injection/pods.ts'
 import { defaultInstanceId, type InstanceIds } from './instance-ids.ts'
-import { type PodOptions, podOptions } from './pod-options.ts'
-import type { InjectablePod } from './pods.ts'
 
 /** The `managed-by` meta value of instances that the controller registered and may deregister. */
 export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
