@@ -321,6 +321,15 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       CATALOG_READ,
       'index',
     ],
+    'GET /v1/internal/kubernetes-services': [
+      'Lists the Kubernetes Services that the controller has published.',
+      'mesh:read',
+      'index',
+    ],
+    'PUT /v1/internal/kubernetes-services': [
+      'Publishes (`Put`) and removes (`Delete`) up to 64 Kubernetes Services.',
+      'mesh:write',
+    ],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],
     'GET /v1/internal/troubleshoot/call': [
       'Diagnoses a call from `?source=` to `?destination=` (`hanse troubleshoot call`).',

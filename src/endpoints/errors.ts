@@ -34,6 +34,10 @@ export const endpointError = errorTable({
       'upgrade these servers, or omit the source datacenter. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
+  KUBERNETES_SERVICE_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot write Kubernetes Services: ${problem}`,
+  },
   NO_CLUSTER_LEADER: {
     status: 500,
     message: (_: Record<never, never>) => 'No cluster leader',

@@ -69,6 +69,8 @@ export const allOperations: readonly AnyOperation[] = [
   catalog.gatewayServices,
   catalog.virtualIpForService,
   catalog.virtualUpstreams,
+  catalog.listKubernetesServices,
+  catalog.applyKubernetesServices,
   configEntry.apply,
   configEntry.destroy,
   configEntry.get,

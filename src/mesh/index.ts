@@ -52,6 +52,7 @@ export {
   listIntentions,
   matchIntentions,
 } from './intentions/view.ts'
+export * from './kubernetes-services.ts'
 export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,

@@ -6,6 +6,7 @@ import { aclReads } from './acl-accessors.ts'
 import { caReads } from './ca-accessors.ts'
 import { catalogReads } from './catalog-accessors.ts'
 import { configEntryReads } from './config-entry-accessors.ts'
+import { kubernetesServiceReads } from './kubernetes-service-accessors.ts'
 import { kvReads } from './kv-accessors.ts'
 import { operatorReads } from './operator-accessors.ts'
 import { preparedQueryReads } from './prepared-query-accessors.ts'
@@ -23,5 +24,6 @@ export function createReads(source: ReadSource): ReadTx {
     ...caReads(source),
     ...sessionReads(source),
     ...preparedQueryReads(source),
+    ...kubernetesServiceReads(source),
   }
 }

@@ -19,6 +19,7 @@ import type {
   FollowedPrimary,
   HealthCheck,
   Json,
+  KubernetesService,
   Node,
   NodeCoordinate,
   NodeService,
@@ -49,6 +50,7 @@ import {
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
+import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
 import {
   autopilotTable,
@@ -128,6 +130,7 @@ export class Tables {
   readonly lockDelays: Table<LockDelay>
   readonly preparedQueries: Table<PreparedQuery>
   readonly virtualAddresses: Table<ServiceVirtualIp>
+  readonly kubernetesServices: Table<KubernetesService>
   readonly names: ServiceNames
   readonly #appliers = new Map<string, Applier>()
 
@@ -162,6 +165,7 @@ export class Tables {
     this.lockDelays = this.#add(lockDelaysTable)
     this.preparedQueries = this.#add(preparedQueriesTable)
     this.virtualAddresses = this.#add(virtualIpsTable)
+    this.kubernetesServices = this.#add(kubernetesServicesTable)
     this.names = new ServiceNames(this.services)
   }
 

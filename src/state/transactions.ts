@@ -9,6 +9,7 @@ import type { AclReads, AclWrites } from './acl-accessors.ts'
 import type { CAReads, CAWrites } from './ca-accessors.ts'
 import type { CatalogReads, CatalogWrites } from './catalog-accessors.ts'
 import type { ConfigEntryReads, ConfigEntryWrites } from './config-entry-accessors.ts'
+import type { KubernetesServiceReads, KubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import type { KvReads, KvWrites } from './kv-accessors.ts'
 import type { OperatorReads, OperatorWrites } from './operator-accessors.ts'
 import type { PreparedQueryReads, PreparedQueryWrites } from './prepared-query-accessors.ts'
@@ -32,6 +33,7 @@ export interface ReadTx
     AclReads,
     CAReads,
     SessionReads,
+    KubernetesServiceReads,
     PreparedQueryReads {}
 
 /**
@@ -50,6 +52,7 @@ export interface WriteTx
     AclWrites,
     CAWrites,
     SessionWrites,
+    KubernetesServiceWrites,
     PreparedQueryWrites {
   /**
    * The provisional index of the records that this transaction writes. The final index is the `index` of

@@ -5,6 +5,7 @@ import { aclWrites } from './acl-accessors.ts'
 import { caWrites } from './ca-accessors.ts'
 import { catalogWrites } from './catalog-accessors.ts'
 import { configEntryWrites } from './config-entry-accessors.ts'
+import { kubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import { kvWrites } from './kv-accessors.ts'
 import { operatorWrites } from './operator-accessors.ts'
 import type { WritePlan } from './plan.ts'
@@ -24,6 +25,7 @@ export function createWrites(plan: WritePlan): WriteTx {
     ...caWrites(plan),
     ...sessionWrites(plan),
     ...preparedQueryWrites(plan),
+    ...kubernetesServiceWrites(plan),
     get pendingIndex() {
       return plan.pendingIndex
     },

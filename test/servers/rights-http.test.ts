@@ -293,6 +293,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/status/peers': { open: NAMES_ONLY },
   'GET /v1/internal/ready': { open: NAMES_ONLY },
   'GET /v1/internal/ui/service-topology/': { needs: [service('read')], path: 'payroll?kind=', shows: /Upstreams/ },
+  'GET /v1/internal/kubernetes-services': { needs: [mesh('read')], shows: /^\[/ },
+  'PUT /v1/internal/kubernetes-services': {
+    needs: [mesh('write')],
+    body: { Put: [{ ID: 'hr/payroll', Namespace: 'hr', Name: 'payroll', Service: 'payroll' }] },
+    shows: /true/,
+  },
   'PUT /v1/internal/service-virtual-ip': {
     needs: [mesh('write')],
     body: { Service: 'payroll', ManualVIPs: ['10.96.0.7'] },

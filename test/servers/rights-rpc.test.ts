@@ -132,6 +132,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Catalog.ServiceList': { needs: [service('read')] },
   'Catalog.ServiceNodes': { needs: [node('read'), service('read')], args: OF_PAYROLL },
+  'Hanse.KubernetesServiceApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
+  'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
   'Health.ChecksInState': { needs: [node('read')], args: { State: 'any' } },
   'Health.NodeChecks': { needs: [node('read')], args: ON_LEDGER },
   'Health.ServiceChecks': { needs: [node('read'), service('read')], args: OF_PAYROLL },

@@ -33,6 +33,7 @@ import {
   serviceWithWanAddress,
   translatesWanAddresses,
 } from '../wan-addresses.ts'
+import { kubernetesServicesRoute } from './kubernetes-services.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
 
 const CATALOG = { metaOnError: true, showsConsistency: true }
@@ -52,6 +53,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/node-services/', methods: { GET: nodeServicesHandler(context) } },
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
+    kubernetesServicesRoute(context),
   ]
 }
 

@@ -4,6 +4,7 @@
  * A Service's addresses and ports are stored apart from its instances, so that they stay routable without any pod.
  */
 import { bool, int, list, string, struct } from '../schema/schema.ts'
+import { queryMeta, queryOptions } from './common.ts'
 
 /** A TCP port of a Kubernetes Service. */
 export const KubernetesServicePort = struct('KubernetesServicePort', {
@@ -48,3 +49,19 @@ export const KubernetesService = struct('KubernetesService', {
   SessionAffinity: bool,
 })
 export type KubernetesService = ReturnType<typeof KubernetesService.of>
+
+/** Deletes records by ID and then puts records, in one transaction. */
+export const KubernetesServicesRequest = struct('KubernetesServicesRequest', {
+  Datacenter: string,
+  Put: list(KubernetesService),
+  Delete: list(string),
+  ...queryOptions,
+})
+export type KubernetesServicesRequest = ReturnType<typeof KubernetesServicesRequest.of>
+
+/** Response with all records of a datacenter. */
+export const IndexedKubernetesServices = struct('IndexedKubernetesServices', {
+  Services: list(KubernetesService),
+  ...queryMeta,
+})
+export type IndexedKubernetesServices = ReturnType<typeof IndexedKubernetesServices.of>

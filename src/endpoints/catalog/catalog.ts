@@ -38,6 +38,7 @@ import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
 export { gatewayServices } from './gateway-services.ts'
+export { applyKubernetesServices, listKubernetesServices } from './kubernetes-services.ts'
 export { virtualIpForService } from './virtual-ips.ts'
 export { virtualUpstreams } from './virtual-upstreams.ts'
 

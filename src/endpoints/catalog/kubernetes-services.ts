@@ -1,0 +1,71 @@
+/**
+ * The operations on KubernetesService records, which the controller publishes to the servers of its datacenter.
+ *
+ * A record redirects the traffic of every transparent proxy that dials its ClusterIPs, so a write needs `mesh:write`
+ * and not just `service:write`.
+ */
+import {
+  bool,
+  DCSpecificRequest,
+  IndexedKubernetesServices,
+  type KubernetesService,
+  KubernetesServicesRequest,
+} from '#codec'
+import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceIdProblem, kubernetesServiceProblem } from '#mesh'
+import { endpointError } from '../errors.ts'
+import { readOperation, writeOperation } from '../operation.ts'
+
+/** Lists the records of a datacenter, sorted by ID. */
+export const listKubernetesServices = readOperation({
+  name: 'Hanse.KubernetesServiceList',
+  args: DCSpecificRequest,
+  reply: IndexedKubernetesServices,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshRead(), 'mesh:read'),
+  query: (tx) => IndexedKubernetesServices.of({ Services: tx.kubernetesServices.all() }),
+})
+
+/**
+ * Deletes and then puts records in one transaction, so that a ClusterIP can move between records without a gap.
+ * @returns true
+ */
+export const applyKubernetesServices = writeOperation({
+  name: 'Hanse.KubernetesServiceApply',
+  args: KubernetesServicesRequest,
+  reply: bool,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshWrite(), 'mesh:write'),
+  async run({ state }, args) {
+    const [puts, deletes] = [args.Put ?? [], args.Delete ?? []]
+    validate(puts, deletes)
+    await state.write((tx) => {
+      const before = tx.kubernetesServices.all().length
+      for (const id of deletes) tx.deleteKubernetesService(id)
+      for (const record of puts) tx.putKubernetesService(record)
+      // Concurrent writes through several servers can exceed the limit slightly. Updates must still succeed then.
+      const { records: limit } = KUBERNETES_SERVICE_LIMITS
+      if (tx.kubernetesServices.all().length > Math.max(limit, before))
+        throw invalid(`the datacenter has reached the limit of ${limit} records`)
+    })
+    return true
+  },
+})
+
+const invalid = (problem: string) => endpointError('KUBERNETES_SERVICE_INVALID', { problem })
+
+function validate(puts: readonly KubernetesService[], deletes: readonly string[]): void {
+  const { operations: limit, nameLength } = KUBERNETES_SERVICE_LIMITS
+  const count = puts.length + deletes.length
+  if (count > limit) throw invalid(`the request has ${count} operations; the limit is ${limit}`)
+  for (const [at, id] of deletes.entries()) {
+    const problem = kubernetesServiceIdProblem(id)
+    if (problem !== undefined) throw invalid(`Delete[${at}]: ${problem}`)
+  }
+  const seen = new Set<string>()
+  for (const [at, record] of puts.entries()) {
+    const problem = seen.has(record.ID) ? 'the ID is listed twice' : kubernetesServiceProblem(record)
+    if (problem !== undefined)
+      throw invalid(`Put[${at}] (${JSON.stringify(record.ID.slice(0, nameLength))}): ${problem}`)
+    seen.add(record.ID)
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * The limits and the validation of KubernetesService records. The servers reject a record with a problem, and the
+ * controller can use the same rules to keep one Service from failing the write of others.
+ */
+import { ipToBytes } from '#base'
+import type { KubernetesService, KubernetesServicePort } from '#codec'
+import { isPortName } from './named-ports.ts'
+import { isNamespaceName } from './namespaces.ts'
+
+export const KUBERNETES_SERVICE_LIMITS = {
+  /** Puts and deletes in one request. */
+  operations: 64,
+  /** Records in one datacenter. Kubernetes supports 10,000 Services, and a name migration needs two records for each. */
+  records: 20_000,
+  /** Characters in `ID` and `Service`. */
+  nameLength: 256,
+  /** Kubernetes assigns one for each IP family. */
+  clusterIps: 2,
+  ports: 256,
+  hosts: 512,
+} as const
+
+const PROTOCOLS: readonly string[] = ['', 'tcp', 'http', 'http2', 'grpc']
+/** A lowercase DNS label, which becomes part of an SNI and of an upstream ID. */
+const isHostName = isPortName
+const quoted = (text: string): string => JSON.stringify(text.slice(0, KUBERNETES_SERVICE_LIMITS.nameLength))
+
+/** Returns why a string cannot be a record's ID, or undefined if it can. */
+export function kubernetesServiceIdProblem(id: string): string | undefined {
+  return nameProblem('ID', id)
+}
+
+function nameProblem(field: string, name: string): string | undefined {
+  const { nameLength } = KUBERNETES_SERVICE_LIMITS
+  if (name === '') return `${field} is required`
+  if (name.length > nameLength) return `${field} has ${name.length} characters; the limit is ${nameLength}`
+  return /[\p{Cc}\p{Cs}]/u.test(name) ? `${field} contains a control character` : undefined
+}
+
+/** Returns the first reason why a record is invalid, or undefined if it is valid. */
+export function kubernetesServiceProblem(record: KubernetesService): string | undefined {
+  const { clusterIps, hosts } = KUBERNETES_SERVICE_LIMITS
+  return (
+    kubernetesServiceIdProblem(record.ID) ??
+    labelProblem('Namespace', record.Namespace) ??
+    labelProblem('Name', record.Name) ??
+    nameProblem('Service', record.Service) ??
+    // `?` starts the port, host or datacenter of an upstream ID.
+    (/[?*]/.test(record.Service) ? `Service ${quoted(record.Service)} contains "?" or "*"` : undefined) ??
+    listProblem('ClusterIPs', record.ClusterIPs ?? [], clusterIps, clusterIpProblem) ??
+    portsProblem(record.Ports ?? []) ??
+    listProblem('Hosts', record.Hosts ?? [], hosts, (host) =>
+      isHostName(host) ? undefined : 'is not a lowercase DNS label',
+    )
+  )
+}
+
+const labelProblem = (field: string, name: string): string | undefined =>
+  isNamespaceName(name) ? undefined : `${field} ${quoted(name)} is not a DNS label`
+
+function clusterIpProblem(address: string): string | undefined {
+  const bytes = address.includes('%') ? undefined : ipToBytes(address)
+  if (bytes === undefined) return 'is not an IP address'
+  return bytes.every((byte) => byte === 0) ? 'is the unspecified address' : undefined
+}
+
+function listProblem(
+  field: string,
+  items: readonly string[],
+  limit: number,
+  problemOf: (item: string) => string | undefined,
+): string | undefined {
+  if (items.length > limit) return `${field} has ${items.length} entries; the limit is ${limit}`
+  const seen = new Set<string>()
+  for (const item of items) {
+    const problem = seen.has(item) ? 'is listed twice' : problemOf(item)
+    if (problem !== undefined) return `${field}: ${quoted(item)} ${problem}`
+    seen.add(item)
+  }
+  return undefined
+}
+
+function portsProblem(ports: readonly KubernetesServicePort[]): string | undefined {
+  const { ports: limit } = KUBERNETES_SERVICE_LIMITS
+  if (ports.length > limit) return `Ports has ${ports.length} entries; the limit is ${limit}`
+  const seen = new Set<number>()
+  for (const { Port, Name, Protocol } of ports) {
+    if (Port < 1 || Port > 65_535) return `Ports: ${Port} is not between 1 and 65535`
+    if (seen.has(Port)) return `Ports: ${Port} is listed twice`
+    seen.add(Port)
+    if (Name !== '' && !isPortName(Name)) return `Ports: name ${quoted(Name)} is not a lowercase DNS label`
+    if (!PROTOCOLS.includes(Protocol)) return `Ports: protocol ${quoted(Protocol)} is not tcp, http, http2 or grpc`
+  }
+  return undefined
+}

@@ -1,0 +1,50 @@
+/**
+ * Read (ReadTx) and write (WriteTx) accessors for the Kubernetes Services that the controller publishes.
+ */
+import { foldCase } from '#base'
+import type { KubernetesService } from '#codec'
+import { kubernetesServiceKey } from './kubernetes-service-declarations.ts'
+import type { WritePlan } from './plan.ts'
+import { values } from './table.ts'
+import type { ReadSource } from './tables.ts'
+
+/** Looks up Kubernetes Services. Lists are sorted by ID. */
+export interface KubernetesServicesReader {
+  /** Returns the records that lead to a mesh service, whose name is case-insensitive. */
+  ofService(service: string): readonly KubernetesService[]
+  all(): readonly KubernetesService[]
+}
+
+export interface KubernetesServiceReads {
+  readonly kubernetesServices: KubernetesServicesReader
+}
+
+export interface KubernetesServiceWrites {
+  putKubernetesService(record: KubernetesService): boolean
+  deleteKubernetesService(id: string): boolean
+}
+
+export function kubernetesServiceReads(source: ReadSource): KubernetesServiceReads {
+  return {
+    kubernetesServices: {
+      ofService(service) {
+        const { kubernetesServices } = source.tables()
+        source.see(kubernetesServices.bucketTopic('service', foldCase(service)))
+        return values(kubernetesServices.bucket('service', foldCase(service)))
+      },
+      all() {
+        const { kubernetesServices } = source.tables()
+        source.see(kubernetesServices.allTopic())
+        return values(kubernetesServices.rows)
+      },
+    },
+  }
+}
+
+export function kubernetesServiceWrites(plan: WritePlan): KubernetesServiceWrites {
+  return {
+    putKubernetesService: (record) =>
+      plan.put(plan.tables().kubernetesServices, kubernetesServiceKey(record.ID), record),
+    deleteKubernetesService: (id) => plan.delete(plan.tables().kubernetesServices, kubernetesServiceKey(id)),
+  }
+}
