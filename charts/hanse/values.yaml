@@ -13,6 +13,9 @@ global:
   datacenter: dc1
   # DNS domain for service discovery.
   domain: consul
+  # Make the Kubernetes namespace part of each service's name. To enable it where injected pods already run, follow the migration in
+  # docs/kubernetes/namespaces.md.
+  enableConsulNamespaces: false
   # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to "hanse:<appVersion>". The exact value
   # "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values" carries it over from earlier charts.
   image: ""
@@ -282,6 +285,17 @@ connectInject:
   # Selects the ServiceAccounts, in any namespace, that may log in as the service of the same name. No account can log in as "consul" or as
   # a gateway. "" selects all accounts, and null restores the default.
   aclBindingRuleSelector: serviceaccount.name!=default
+  # How Kubernetes namespaces map to the namespaces of the mesh. Requires global.enableConsulNamespaces.
+  consulNamespaces:
+    # Put each service in the namespace that has the name of its Kubernetes namespace. If false, all services share one namespace, as they
+    # do without global.enableConsulNamespaces.
+    mirroringK8S: true
+    # Must be empty: prefixes are not supported.
+    mirroringK8SPrefix: ""
+    # The namespace of all services if mirroringK8S is false. Must then be "default".
+    consulDestinationNamespace: default
+    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/kubernetes/namespaces.md.
+    migration: ""
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.
     defaultEnabled: true

@@ -34,9 +34,9 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
     primaryValues({ global: { imageK9S: 'x' }, servr: {} }),
     /"global\.imageK9S" is unknown.*"servr" is unknown: did you mean "server"\?/s,
   ],
-  'Consul namespaces': [
-    primaryValues({ global: { enableConsulNamespaces: true } }),
-    /global\.enableConsulNamespaces: Consul namespaces are not supported/,
+  'admin partitions': [
+    primaryValues({ global: { adminPartitions: { enabled: true } } }),
+    /global\.adminPartitions\.enabled: admin partitions are not supported/,
   ],
   'a federation without TLS': [
     primaryValues({ global: { tls: { enabled: false } } }),

@@ -188,6 +188,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- dict "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
       "enabled" $inject.enabled "byDefault" $inject.default
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces
+      "qualifiedNames" (eq (include "hanse.qualifiedNames" .) "true") "nameMigration" (default "" $inject.consulNamespaces.migration)
       "transparentProxy" $inject.transparentProxy.defaultEnabled "overwriteProbes" $inject.transparentProxy.defaultOverwriteProbes
       "redirectIPv6" $inject.transparentProxy.defaultRedirectIPv6
       "redirectorPort" (ternary (int $inject.cni.port) 0 $inject.cni.enabled)

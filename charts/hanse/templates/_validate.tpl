@@ -78,7 +78,7 @@ only where true would widen access.
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
-      "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" -}}
+      "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" "connectInject.consulNamespaces.mirroringK8S" -}}
 {{- $_ := set .values .key (has .name $on) -}}
 {{- end -}}
 {{- else if $isNull -}}
@@ -141,7 +141,7 @@ defaults from the previously installed chart.
 */}}
 {{- define "hanse.newValues" -}}
 {
-  "global": {"metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"}},
+  "global": {"enableConsulNamespaces": false, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"}},
   "server": {"exposeService": {"nodePort": {}}}, "ui": {"service": {"enabled": true, "nodePort": {}}},
   "meshGateway": {"proxy": "Envoy"},
   "ingressGateways": {
@@ -160,6 +160,7 @@ defaults from the previously installed chart.
   },
   "connectInject": {
     "drainSeconds": 2,
+    "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
     "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
     "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
@@ -266,7 +267,7 @@ server.extraConfig if it is set only there. Every template calls this first.
 {{- if not (include "hanse.isOn" (list .Values.server.enabled .)) -}}{{- $errors = append $errors "server.enabled or global.enabled disables the servers: external servers are not supported yet" -}}{{- end -}}
 {{- if $global.secretsBackend.vault.enabled -}}{{- $errors = append $errors "global.secretsBackend.vault.enabled: Vault is not supported yet; store keys and certificates in Secrets" -}}{{- end -}}
 {{- /* Reject multi-tenancy settings: ignoring them would silently remove the isolation between tenants. */ -}}
-{{- if $global.enableConsulNamespaces -}}{{- $errors = append $errors "global.enableConsulNamespaces: Consul namespaces are not supported; services in all Kubernetes namespaces share one catalog" -}}{{- end -}}
+{{- $errors = concat $errors (include "hanse.namespaceErrors" . | fromJsonArray) -}}
 {{- if (default dict $global.adminPartitions).enabled -}}{{- $errors = append $errors "global.adminPartitions.enabled: admin partitions are not supported; use a separate datacenter for each tenant" -}}{{- end -}}
 {{- if .Values.externalServers.enabled -}}{{- $errors = append $errors "externalServers.enabled: external servers are not supported yet" -}}{{- end -}}
 {{- $errors = concat $errors (include "hanse.gatewayErrors" . | fromJsonArray) -}}

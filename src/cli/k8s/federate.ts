@@ -38,6 +38,10 @@ primary's CA and gossip key.`,
     'secondary-datacenter': { kind: 'string', value: 'name', help: 'Name of the secondary datacenter (default: dc2)' },
     'primary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the primary' },
     'secondary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the secondary' },
+    'enable-namespaces': {
+      kind: 'bool',
+      help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Rejected if injected pods run without it",
+    },
     set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     ...(namespace && { namespace }),
@@ -49,6 +53,7 @@ primary's CA and gossip key.`,
     const options = {
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
+      enableNamespaces: flags.bool('enable-namespaces'),
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
     }

@@ -32,6 +32,8 @@ class Cluster extends ClusterTools {
   /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
+  /** Names of the injected pods, one per line. */
+  pods = ''
   /** Output or error of `helm get values`. */
   readonly #values: string | Error
 
@@ -59,6 +61,7 @@ class Cluster extends ClusterTools {
       'get storageclass': JSON.stringify({ items: [{ metadata: standard }] }),
       'get configmaps': JSON.stringify({ items: [configMap(PROTECTED)] }),
       'get secret': SECRET,
+      'get pods': this.pods,
       'exec statefulset/consul-server': 'consul',
     }
     return answers[`${verb} ${what}`] ?? ''
@@ -73,11 +76,17 @@ class Cluster extends ClusterTools {
 
 const having = (values: object | null) => new Cluster(JSON.stringify(values))
 
-async function federated(primary: Cluster, secondary = new Cluster()): Promise<string> {
+async function federated(primary: Cluster, secondary = new Cluster(), enableNamespaces = false): Promise<string> {
   const lines: string[] = []
   const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
   await federate(
-    { primary: side(primary, 'dc1'), secondary: side(secondary, 'dc2'), release: 'consul', chart: 'chart' },
+    {
+      primary: side(primary, 'dc1'),
+      secondary: side(secondary, 'dc2'),
+      release: 'consul',
+      chart: 'chart',
+      enableNamespaces,
+    },
     { clock: systemClock, random: systemRandom, signal: primary.signal, print: (line) => void lines.push(line) },
   )
   return lines.join('\n')
@@ -188,4 +197,24 @@ test('nothing is installed if only the secondary would encrypt gossip', async ()
       cluster.calls.find(({ args }) => args.includes('--create-namespace')),
       undefined,
     )
+})
+
+test('namespaces are enabled on request, are never disabled, and are not enabled silently under flat pods', async () => {
+  const enabled = (cluster: Cluster) => cluster.given('--install')?.global.enableConsulNamespaces
+  const fresh = [new Cluster(), new Cluster()] as const
+  await federated(...fresh, true)
+  assert.deepEqual(fresh.map(enabled), [true, true])
+  const again = [having(fresh[0].given('--install')), having(fresh[1].given('--install'))] as const
+  await federated(...again)
+  assert.deepEqual(again.map(enabled), [true, true])
+
+  const flat = having({})
+  flat.next = { ...PROTECTED, injection: { qualifiedNames: true } }
+  flat.pods = 'pod/web\npod/api\n'
+  await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have flat service names/)
+  assert.equal(
+    flat.calls.some(({ args }) => args.includes('--create-namespace')),
+    false,
+  )
+  assert.match(await federated(flat), /^Warning: stand-in: namespaces: 2 injected pods/m)
 })

@@ -9,9 +9,16 @@ import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
+import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { hasOwnCaOrGossipKey, primaryValues, secondaryValues } from './federation-values.ts'
+import {
+  hasNamespaces,
+  hasOwnCaOrGossipKey,
+  primaryValues,
+  secondaryValues,
+  withNamespaces,
+} from './federation-values.ts'
 import { clusterFindings, helmValuesInput, renderedChart } from './preflight.ts'
 import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
@@ -34,6 +41,8 @@ export interface FederateOptions {
   readonly secondary: FederationSide
   readonly release: string
   readonly chart: string
+  /** Enables `global.enableConsulNamespaces` in both clusters. Without it, each release keeps its setting. */
+  readonly enableNamespaces?: boolean
 }
 
 export interface FederateDependencies {
@@ -56,10 +65,15 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
 
   print('Running preflight checks on both clusters')
-  const apiUrl = await preflightBothClusters(options)
+  const apiUrl = await preflightBothClusters(options, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter)
-  const primarySettings = await install(primary, options, ofPrimary, dependencies)
+  const primarySettings = await install(
+    primary,
+    options,
+    withNamespaces(ofPrimary, options.enableNamespaces === true),
+    dependencies,
+  )
   const secretName = secretNames(primarySettings).federation
   print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
   const read = () => primary.tools.kubectl(['get', 'secret', secretName, '--output', 'yaml'])
@@ -81,7 +95,10 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   )
   if (hasOwnCaOrGossipKey(present))
     print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
-  const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
+  const values = withNamespaces(
+    secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
+    secondaryGetsNamespaces(options, primarySettings, present),
+  )
   const secondarySettings = await install(secondary, options, values, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
@@ -101,6 +118,23 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
+/** A new secondary follows the primary, whose config entries it replicates. An existing one may have flat pods. */
+function secondaryGetsNamespaces(
+  options: FederateOptions,
+  primary: ControllerSettings,
+  present: Values | undefined,
+): boolean {
+  const { qualifiedNames, nameMigration } = primary.injection
+  return options.enableNamespaces === true || (present === undefined && qualifiedNames && nameMigration === '')
+}
+
+/** Counts the injected pods in a cluster. */
+async function injectedPodCount(tools: ClusterTools): Promise<number> {
+  const selector = ['--selector', INJECTED_PODS_SELECTOR]
+  const names = await tools.kubectl(['get', 'pods', '--all-namespaces', ...selector, '--output', 'name'])
+  return names.split('\n').filter((line) => line !== '').length
+}
+
 /**
  * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
  * and objects owned by another release.
@@ -108,15 +142,18 @@ export async function federate(options: FederateOptions, dependencies: FederateD
  * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
  * @throws CLUSTERS_UNFIT, listing all problems
  */
-async function preflightBothClusters({ primary, secondary, release, chart }: FederateOptions): Promise<string> {
+async function preflightBothClusters(given: FederateOptions, print: (line: string) => void): Promise<string> {
+  const { primary, secondary, release, chart, enableNamespaces = false } = given
   const problems: string[] = []
   const check = async (
     side: FederationSide,
     valuesOver: (present: Values | undefined) => Values,
   ): Promise<ControllerSettings | undefined> => {
+    let present: Values | undefined
     let values: Values
     try {
-      values = valuesOver(await valuesOfRelease(release, side.tools))
+      present = await valuesOfRelease(release, side.tools)
+      values = valuesOver(present)
     } catch (error) {
       side.tools.signal.throwIfAborted()
       const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
@@ -130,11 +167,24 @@ async function preflightBothClusters({ primary, secondary, release, chart }: Fed
       if (level !== 'problem') continue
       problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
     }
-    return 'level' in rendered ? undefined : rendered.settings
+    if ('level' in rendered) return undefined
+    const { qualifiedNames, nameMigration } = rendered.settings.injection
+    const skipsMigration = present !== undefined && !hasNamespaces(present) && qualifiedNames && nameMigration === ''
+    const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
+    if (pods > 0) {
+      const text = `${side.tools.name}: namespaces: ${pods} injected pods have flat service names, and their calls can fail from the moment namespaces are enabled until they are restarted`
+      const hint = 'follow the migration in docs/kubernetes/namespaces.md'
+      // An explicit Helm value is the way to accept the interruption.
+      if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
+      else print(`Warning: ${text}. To avoid that, ${hint}`)
+    }
+    return rendered.settings
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await check(primary, (present) => primaryValues(present, primary.datacenter))
+  const settings = await check(primary, (present) =>
+    withNamespaces(primaryValues(present, primary.datacenter), enableNamespaces),
+  )
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
@@ -148,7 +198,9 @@ async function preflightBothClusters({ primary, secondary, release, chart }: Fed
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    const other = await check(secondary, (present) => secondaryValues(present, joining))
+    const other = await check(secondary, (present) =>
+      withNamespaces(secondaryValues(present, joining), secondaryGetsNamespaces(given, settings, present)),
+    )
     if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
       const hint =
         "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"

@@ -138,3 +138,10 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
   extraVolumes.splice(place, 0, { type: 'secret', name: secretName, items, load: true })
   return merged(baseOf(present, datacenter), { global, server: { extraVolumes } })
 }
+
+/** Whether a release's values enable namespaces. */
+export const hasNamespaces = (present: Values | undefined): boolean => isOn(present, 'global.enableConsulNamespaces')
+
+/** Enables namespaces if `enable` is set. It never disables them. */
+export const withNamespaces = (values: Values, enable: boolean): Values =>
+  enable ? merged(values, { global: { enableConsulNamespaces: true } }) : values
