@@ -12,7 +12,7 @@
  *
  * Source: the public ACL rules reference; test/vectors/http-acl.json.
  */
-import { foldCase } from '#base'
+import { coversName, DEFAULT_NAMESPACE, foldCase, isNamespaceWildcard, wildcardNamespace } from '#base'
 import { aclError } from './errors.ts'
 import type { RuleTable } from './rule-table.ts'
 import {
@@ -252,16 +252,26 @@ export class Authorizer {
     return this.#all('key', prefix, grantsWrite)
   }
 
-  /** Whether a service's intentions are readable. `*` is readable if any service's intentions are readable. */
+  /** Whether a service's intentions are readable. A wildcard is readable if those of any service that it matches are. */
   intentionRead(name: string): boolean {
+    if (isNamespaceWildcard(name)) {
+      const samples = [name, ...this.#tables.intention.written.sampleNames()]
+      return samples.some((each) => coversName(name, each) && this.#named('intention', each, grantsRead))
+    }
     return name === WILDCARD
       ? this.#byDefault || this.#tables.intention.written.some(grantsRead)
       : this.#named('intention', name, grantsRead)
   }
 
-  /** Whether a service's intentions are writable. `*` is writable only if every service's intentions are writable. */
+  /**
+   * Whether a service's intentions are writable. A wildcard is writable only if those of every service that it matches
+   * are. The names in the `default` namespace have no common prefix, so its wildcard needs the same access as `*`.
+   */
   intentionWrite(name: string): boolean {
-    return name === WILDCARD ? this.#all('intention', '', grantsWrite) : this.#named('intention', name, grantsWrite)
+    const namespace = wildcardNamespace(name)
+    if (name === WILDCARD || namespace === DEFAULT_NAMESPACE) return this.#all('intention', '', grantsWrite)
+    if (namespace === undefined) return this.#named('intention', name, grantsWrite)
+    return this.#all('intention', name.slice(0, -WILDCARD.length), grantsWrite)
   }
 
   /** Whether calls between two services are allowed when no intention matches. */

@@ -82,6 +82,11 @@ export class RuleTable {
     return !this.everyBelow(prefix, (level) => !passes(level))
   }
 
+  /** Returns, for each rule, a name that the rule matches. */
+  sampleNames(): readonly string[] {
+    return [...this.#exact.keys(), ...this.#prefixes.map((prefix) => `${prefix}*`)]
+  }
+
   some(passes: (level: AccessLevel) => boolean): boolean {
     for (const level of this.#exact.values()) if (passes(level)) return true
     return this.#levels.some(passes)

@@ -33,6 +33,7 @@ export { FairSlots } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'
 export { IdentityMemo } from './identity-memo.ts'
 export { collectWhenIdle, minorGcTrigger, ownHeap } from './idle-gc.ts'
+export * from './intention-names.ts'
 export { lazy } from './lazy.ts'
 export {
   LOG_LEVELS,
@@ -45,6 +46,7 @@ export {
   silentLogger,
 } from './log.ts'
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
+export * from './namespaces.ts'
 export { type CidrMatcher, createCidrMatcher, isCidr } from './networks.ts'
 export { Pause } from './pause.ts'
 export { CORES, eventLoopUtilization, openFileLimit, ProcessUsage, residentBytes } from './process-use.ts'

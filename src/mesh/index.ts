@@ -103,7 +103,7 @@ export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './p
 export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
-export { intentionRules } from './proxy-config/intention-rules.ts'
+export { intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
 export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
 export { withDistinctServerNames } from './proxy-config/server-names.ts'

@@ -2,6 +2,7 @@
  * Diagnoses the intention hop: whether the source service is allowed, which intention decides, and how to allow the
  * call.
  */
+import { isWildcardName } from '#base'
 import type { Intention } from '#codec'
 import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'
 import { failedQueryHop } from './diagnose-service.ts'
@@ -82,7 +83,7 @@ function remedyOf(intention: Intention, source: string, name: string) {
     const Hint = `this intention is managed by a custom resource: edit the ServiceIntentions for "${DestinationName}" in Kubernetes`
     return { Hint, Command: 'kubectl get serviceintentions --all-namespaces' }
   }
-  const isExact = SourceName !== '*' && DestinationName !== '*'
+  const isExact = !isWildcardName(SourceName) && !isWildcardName(DestinationName)
   const where = SourceDatacenter === '' ? '' : ` -source-datacenter=${SourceDatacenter}`
   const flags = isExact ? `-replace -allow${where}` : '-allow'
   return { Command: `hanse intention create ${flags} ${shellWord(source)} ${shellWord(name)}` }

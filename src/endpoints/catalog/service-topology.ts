@@ -4,7 +4,7 @@
  *
  * The topology is derived from the sidecar registrations in this datacenter.
  */
-import { foldCase } from '#base'
+import { foldCase, isWildcardName } from '#base'
 import {
   type CheckServiceNode,
   IndexedServiceList,
@@ -149,7 +149,7 @@ function decision(tx: ReadTx, pair: Pair, context: ReadContext): IntentionDecisi
     Allowed: allowed,
     HasPermissions: (intention?.Permissions ?? []).length > 0,
     ExternalSource: entry?.Meta?.['external-source'] ?? '',
-    HasExact: intention !== undefined && intention.SourceName !== '*' && intention.DestinationName !== '*',
+    HasExact: intention !== undefined && ![intention.SourceName, intention.DestinationName].some(isWildcardName),
     DefaultAllow: defaultAllow,
   })
 }

@@ -6,7 +6,7 @@
  * and for services in other datacenters, and releases those that are no longer registered or configured. Each
  * datacenter allocates independently, so the same address means different services in different datacenters.
  */
-import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, foldCase, isWildcardName, type Logger, messageOf, type Timer } from '#base'
 import { type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
 import { namedPorts, parseUpstreamId, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
@@ -76,7 +76,7 @@ function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
     .flatMap(({ Datacenter, Services }) =>
       Datacenter === here ? [] : (Services ?? []).map((name) => upstreamId(name, Datacenter, here)),
     )
-  return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && name !== '*'), ...elsewhere]
+  return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && !isWildcardName(name)), ...elsewhere]
 }
 
 /**

@@ -8,7 +8,7 @@
  *
  * Source: Consul's documentation of service-intentions (order of permissions, default when none matches).
  */
-import { foldCase } from '#base'
+import { coversName } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
 import { winningRule } from '../intentions/view.ts'
 import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
@@ -45,13 +45,11 @@ export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string):
     return { allowed: false, byRequest: false, rule: undefined }
   }
   const { Rules, DefaultAllow, Protocol } = proxyConfig.Public
-  // Service names are case-insensitive in the catalog.
-  const name = foldCase(caller.service)
   const datacenter = caller.datacenter.toLowerCase()
   const rule = winningRule(
     Rules.filter(
       ({ Source, SourceDatacenter }) =>
-        (Source === '*' || foldCase(Source) === name) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
+        coversName(Source, caller.service) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
     ),
   )
   if (!rule) return { allowed: DefaultAllow, byRequest: false, rule }

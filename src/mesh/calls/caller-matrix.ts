@@ -3,7 +3,7 @@
  * callers (downstream services) into classes that the service's intentions treat alike. A caller whose intention has L7
  * permissions counts as denied at L4.
  */
-import { foldCase } from '#base'
+import { coveringNames, foldCase } from '#base'
 import { winningRule } from '../intentions/view.ts'
 import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 
@@ -16,6 +16,10 @@ export type CallerPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
  */
 export const OTHER_CALLERS = ''
 
+/** Returns the classes that contain a service or a class, smallest first. */
+const classesOf = (name: string): readonly string[] =>
+  name === OTHER_CALLERS ? [name] : coveringNames(name).map((each) => (each === '*' ? OTHER_CALLERS : each))
+
 /**
  * The L4 decision for each class of downstream services that the intention rules distinguish. Names are normalized with
  * `foldCase()`.
@@ -23,7 +27,10 @@ export const OTHER_CALLERS = ''
 export class CallerMatrix {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
-  /** The source services named in intention rules, plus OTHER_CALLERS. */
+  /**
+   * The sources named in intention rules, plus OTHER_CALLERS. A namespace wildcard stands for the services of its
+   * namespace that no rule names.
+   */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>
 
@@ -32,9 +39,13 @@ export class CallerMatrix {
     const nameOf = ({ Source }: IntentionRule) => (Source === '*' ? OTHER_CALLERS : foldCase(Source))
     this.services = new Set([OTHER_CALLERS, ...Rules.map(nameOf)])
     this.datacenters = new Set([OTHER_CALLERS, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
+    const covered = Map.groupBy(
+      [...this.services].flatMap((name) => classesOf(name).map((source) => ({ source, name }))),
+      ({ source }) => source,
+    )
     for (const rule of Rules) {
       // Preserves rule order: most specific first.
-      for (const name of rule.Source === '*' ? this.services : [nameOf(rule)]) {
+      for (const { name } of covered.get(nameOf(rule)) ?? []) {
         const rules = this.#byService.get(name)
         if (rules) rules.push(rule)
         else this.#byService.set(name, [rule])
@@ -43,7 +54,8 @@ export class CallerMatrix {
   }
 
   allows(service: string, datacenter: string): boolean {
-    const rules = this.#byService.get(service) ?? this.#byService.get(OTHER_CALLERS) ?? []
+    const known = classesOf(service).find((name) => this.services.has(name))
+    const rules = this.#byService.get(known ?? OTHER_CALLERS) ?? []
     const rule = winningRule(
       rules.filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter),
     )

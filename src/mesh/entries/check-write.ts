@@ -2,7 +2,7 @@
  * Validates a config entry write against everything that depends on the entry: discovery chains that reach the service,
  * its L7 intentions, and the gateways that expose it. A write that would leave any of them invalid is rejected.
  */
-import { canonicalHost, formatHostPort, HanseError } from '#base'
+import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
@@ -172,7 +172,7 @@ function allServices(source: EntrySource): string[] {
     ...source.all('service-intentions'),
     ...source.all('ingress-gateway').flatMap(({ Listeners }) => (Listeners ?? []).flatMap((l) => l.Services ?? [])),
   ].map(({ Name }) => Name)
-  return [...new Set(names)].filter((name) => name !== '*').sort()
+  return [...new Set(names)].filter((name) => !isWildcardName(name)).sort()
 }
 
 type ProtocolOf = (service: string) => string

@@ -1,7 +1,7 @@
 /**
  * The service-intentions config entry: which services may call a service (L4), and with which requests (L7).
  */
-import { foldCase } from '#base'
+import { foldCase, isNamespaceWildcard, isWildcardName, nameBreadth } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntryKind } from './kind.ts'
 import { duplicateItems } from './routes.ts'
@@ -13,7 +13,7 @@ function* intentionsProblems(entry: ServiceIntentions): Generator<string> {
   const seen = new Set<string>()
   for (const [index, source] of sources.entries()) {
     const at = `Sources[${index}]`
-    yield* sourceProblems(at, source, entry.Name === '*')
+    yield* sourceProblems(at, source, isWildcardName(entry.Name))
     const key = JSON.stringify([source.Peer, foldCase(source.Name), source.Datacenter])
     const where = source.Datacenter === '' ? '' : ` of datacenter ${JSON.stringify(source.Datacenter)}`
     if (seen.has(key)) yield `${at} defines ${JSON.stringify(source.Name)}${where} more than once`
@@ -22,7 +22,8 @@ function* intentionsProblems(entry: ServiceIntentions): Generator<string> {
 }
 
 function* wildcardProblems(at: string, name: string): Generator<string> {
-  if (name.includes('*') && name !== '*') yield `${at}: wildcard character '*' cannot be used with partial values`
+  if (name.includes('*') && !isWildcardName(name))
+    yield `${at}: wildcard character '*' cannot be used with partial values`
 }
 
 const DATACENTER_NAME = /^[a-z0-9_-]{1,64}$/
@@ -36,6 +37,7 @@ function* sourceProblems(at: string, source: SourceIntention, anyDestination: bo
     }
     if (source.Peer !== '') yield `${at}.Datacenter cannot be set with Peer`
   }
+  if (source.Peer !== '' && isNamespaceWildcard(source.Name)) yield `${at}.Peer cannot be set with a namespace wildcard`
   if (source.SamenessGroup !== '') yield `${at}.SamenessGroup requires Consul Enterprise`
   if (source.Type !== 'consul') yield `${at}.Type must be set to 'consul'`
   if (source.LegacyID === '' && source.LegacyMeta !== null && Object.keys(source.LegacyMeta).length > 0) {
@@ -99,7 +101,9 @@ function normalizeIntentions(entry: ServiceIntentions): ServiceIntentions {
   const isGeneral = ({ Datacenter }: SourceIntention) => Number(Datacenter === '')
   return {
     ...entry,
-    Sources: filled.sort((a, b) => b.Precedence - a.Precedence || isGeneral(a) - isGeneral(b)),
+    Sources: filled.sort(
+      (a, b) => b.Precedence - a.Precedence || nameBreadth(a.Name) - nameBreadth(b.Name) || isGeneral(a) - isGeneral(b),
+    ),
   }
 }
 
@@ -113,10 +117,14 @@ function upperMethods(permission: IntentionPermission | null): IntentionPermissi
 
 /**
  * Returns an intention's precedence. Exact names outrank wildcards, and the destination matters more than the source.
+ *
+ * Consul's four numbers leave room for only one more, so several forms of source share a number. Among equal numbers, a
+ * service outranks a namespace wildcard, which outranks `*`.
  */
 export function intentionPrecedence(source: string, destination: string): number {
-  if (destination === '*') return source === '*' ? 5 : 6
-  return source === '*' ? 8 : 9
+  if (destination === '*') return isWildcardName(source) ? 5 : 6
+  if (isNamespaceWildcard(destination)) return 7
+  return isWildcardName(source) ? 8 : 9
 }
 
 export const serviceIntentions: EntryKind<ServiceIntentions> = {

@@ -2,7 +2,7 @@
  * Presents service-intentions entries as individual intentions, and matches them against sources and destinations.
  */
 import { createHash } from 'node:crypto'
-import { foldCase } from '#base'
+import { coveringNames, coversName, foldCase, nameBreadth } from '#base'
 import { Intention, type ServiceIntentions, type SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 
@@ -52,10 +52,14 @@ function legacyHash(intention: Intention): Buffer {
   return createHash('sha256').update(content).update(intention.SourceDatacenter).digest()
 }
 
-/** Sort order for intentions: highest precedence first, then those limited to a source datacenter, then by name. */
+/**
+ * Sort order for intentions: highest precedence first, then the most specific source name, then those limited to a
+ * source datacenter, then by name.
+ */
 export function byPrecedence(a: Intention, b: Intention): number {
   return (
     b.Precedence - a.Precedence ||
+    nameBreadth(a.SourceName) - nameBreadth(b.SourceName) ||
     Number(a.SourceDatacenter === '') - Number(b.SourceDatacenter === '') ||
     compare(a.SourcePeer, b.SourcePeer) ||
     compare(a.SourceName, b.SourceName) ||
@@ -82,7 +86,7 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
   const entries =
     by === 'source'
       ? source.all('service-intentions')
-      : [name, ...(name === '*' ? [] : ['*'])].flatMap((key) => source.get('service-intentions', key) ?? [])
+      : coveringNames(name).flatMap((key) => source.get('service-intentions', key) ?? [])
   const matches = (intention: Intention) => by === 'destination' || isOfSource(intention, name)
   return entries.flatMap(intentionsOf).filter(matches).sort(byPrecedence)
 }
@@ -92,7 +96,7 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
  * capitalized.
  */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
-  return SourcePeer === '' && (SourceName === '*' || foldCase(SourceName) === foldCase(source))
+  return SourcePeer === '' && coversName(SourceName, source)
 }
 
 /** A source service in one datacenter, or in all datacenters if `datacenter` is empty. */
@@ -126,11 +130,11 @@ export function intentionById(source: EntrySource, id: string): Intention | unde
 }
 
 /** The fields of a rule that determine which rule wins. */
-export interface RankedRule {
+export type RankedRule = {
   readonly Precedence: number
   readonly SourceDatacenter: string
   readonly Action: string
-}
+} & ({ readonly Source: string } | { readonly SourceName: string })
 
 /**
  * Picks the winning rule from those that match a source service. The rules must be sorted by precedence. Among rules of
@@ -139,9 +143,12 @@ export interface RankedRule {
  */
 export function winningRule<T extends RankedRule>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
+  const breadthOf = (rule: RankedRule) => nameBreadth('Source' in rule ? rule.Source : rule.SourceName)
   const equals = fitting.filter(
-    ({ Precedence, SourceDatacenter }) =>
-      Precedence === first?.Precedence && SourceDatacenter === first.SourceDatacenter,
+    (rule) =>
+      rule.Precedence === first?.Precedence &&
+      rule.SourceDatacenter === first.SourceDatacenter &&
+      breadthOf(rule) === breadthOf(first),
   )
   // A rule with L7 permissions has an empty action.
   return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => Action === '') ?? first
@@ -199,13 +206,20 @@ export function allowedDestinationPredicate(
 ): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>
-      one && (one.Name === '*' || foldCase(one.Name) === foldCase(question.source)) ? [intentionOf(entry, one)] : [],
+      one && coversName(one.Name, question.source) ? [intentionOf(entry, one)] : [],
     )
   const byName = new Map(entries.all('service-intentions').map((entry) => [foldCase(entry.Name), ofSource(entry)]))
-  const general = byName.get('*') ?? []
-  const otherwise = evaluateIntentions(general, question).allowed
+  // The most specific destination that has an intention for the source decides, so each entry is evaluated on its own.
+  const decisions = new Map<string, boolean>()
+  for (const [name, intentions] of byName) {
+    const { allowed, intention } = evaluateIntentions(intentions, question)
+    if (intention !== undefined) decisions.set(name, allowed)
+  }
   return (destination) => {
-    const own = destination === '*' ? undefined : byName.get(foldCase(destination))
-    return own === undefined ? otherwise : evaluateIntentions([...own, ...general], question).allowed
+    for (const name of coveringNames(destination)) {
+      const allowed = decisions.get(name)
+      if (allowed !== undefined) return allowed
+    }
+    return question.defaultAllow
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
+import { DEFAULT_NAMESPACE, wildcardNamespace } from '#base'
 import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
@@ -23,8 +24,22 @@ export function intentionRules(trustDomain: string, intentions: readonly Intenti
 /** Regex for one URI path segment. */
 const ANY_NAME = '[^/]+'
 
+/**
+ * Case-insensitive regex for the names that contain `_` but are not qualified: nothing follows the first `_`, or what
+ * precedes it cannot be the name of a namespace. Mirrors `splitQualifiedName()`; RE2 cannot negate a regex.
+ */
+export const MALFORMED_QUALIFIED_NAME = '[^/_]*_|(?:-[^/_]*|[^/_]*-|[^/_]*[^a-z0-9/_-][^/_]*|[a-z0-9-]{64,})?_[^/]*'
+
+/** Returns the regex for the services of a namespace wildcard, or undefined for any other source. */
+function namespaceRegex(source: string): string | undefined {
+  const namespace = wildcardNamespace(source)
+  if (namespace === undefined) return undefined
+  const qualified = `${namespace}_${ANY_NAME}`
+  return `(?i:${namespace === DEFAULT_NAMESPACE ? `[^/_]+|${qualified}|${MALFORMED_QUALIFIED_NAME}` : qualified})`
+}
+
 function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intention): string {
-  const source = SourceName === '*' ? ANY_NAME : escaped(SourceName)
+  const source = SourceName === '*' ? ANY_NAME : (namespaceRegex(SourceName) ?? escaped(SourceName))
   // A certificate may spell the same datacenter in a different case.
   const datacenter = SourceDatacenter === '' ? ANY_NAME : `(?i:${escaped(SourceDatacenter)})`
   // The dots in the trust domain are not escaped, as in the regexes that Consul sends to Envoy.

@@ -5,7 +5,8 @@
  * protocol would send its greeting to any client. Denied services are therefore rejected earlier, in the handshake. A
  * service whose name has unusual characters passes the handshake and is evaluated by RBAC.
  */
-import { CallerMatrix, type CallerPolicy, OTHER_CALLERS } from '#mesh'
+import { DEFAULT_NAMESPACE, isNamespaceWildcard, namespaceWildcard, splitQualifiedName } from '#base'
+import { CallerMatrix, type CallerPolicy, MALFORMED_QUALIFIED_NAME, OTHER_CALLERS } from '#mesh'
 import type { SubjectNames } from './tls.ts'
 
 const ANY = '[^/]*'
@@ -46,9 +47,36 @@ export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): Su
 
 /** Returns a regex for a datacenter's allowed services; empty if none is allowed. */
 function servicesIn(callers: CallerMatrix, datacenter: string): string {
+  if ([...callers.services].some(isNamespaceWildcard)) return servicesByNamespace(callers, datacenter)
   const areOthersAllowed = callers.allows(OTHER_CALLERS, datacenter)
   const different = [...callers.services].filter((name) => callers.allows(name, datacenter) !== areOthersAllowed)
   return areOthersAllowed ? allBut(different.filter((name) => URI_SAFE_NAME.test(name))) : oneOf(different)
+}
+
+/**
+ * Like `servicesIn()`, for rules with namespace wildcards. A name that contains `_` but is not a qualified name counts
+ * as unusual.
+ */
+function servicesByNamespace(callers: CallerMatrix, datacenter: string): string {
+  const allows = (name: string) => callers.allows(name, datacenter)
+  const sources = [...callers.services].filter((name) => name !== OTHER_CALLERS)
+  const named = sources.filter((name) => !isNamespaceWildcard(name))
+  const denied = named.filter((name) => !allows(name) && URI_SAFE_NAME.test(name))
+  const namespaces = [...new Set([DEFAULT_NAMESPACE, ...sources.map((name) => splitQualifiedName(name).namespace)])]
+  const inNamespace = (namespace: string) => {
+    const prefix = `${namespace}_`
+    const names = denied.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
+    return `${quoted(prefix)}${allBut(['', ...names])}`
+  }
+  const unqualified = denied.filter((name) => !name.includes('_'))
+  return [
+    oneOf(named.filter(allows)),
+    ...namespaces.filter((namespace) => allows(namespaceWildcard(namespace))).map(inNamespace),
+    ...(allows(namespaceWildcard(DEFAULT_NAMESPACE)) ? [allBut(unqualified, '_'), MALFORMED_QUALIFIED_NAME] : []),
+    ...(allows(OTHER_CALLERS) ? [`${allBut(namespaces, '_')}_[^/]+`] : []),
+  ]
+    .filter((regex) => regex !== '')
+    .join('|')
 }
 
 const quoted = (text: string) => text.replace(/[.*+?^${}()|[\]\\-]/g, '\\$&')
@@ -61,16 +89,25 @@ const oneOf = (names: readonly string[]): string => {
 /**
  * Returns a regex that matches everything except the given lower-case strings. RE2 has no negative lookahead, so the
  * negation is built character by character.
+ *
+ * @param without - a character that a match must not contain
  */
-function allBut(texts: readonly string[]): string {
-  if (texts.length === 0) return ANY
+function allBut(texts: readonly string[], without = ''): string {
+  const rest = `[^${without}/]*`
+  if (texts.length === 0) return rest
   const byFirst = Map.groupBy(texts, (text) => text.slice(0, 1))
   const longer = [...byFirst].filter(([first]) => first !== '')
   const spelled = (letter: string) => [...new Set([letter, letter.toUpperCase()])].map(quoted).join('')
   const ways = [
     ...(byFirst.has('') ? [] : ['']),
-    `[^${longer.map(([first]) => spelled(first)).join('')}/]${ANY}`,
-    ...longer.map(([first, all]) => `[${spelled(first)}]${allBut(all.map((text) => text.slice(1)))}`),
+    `[^${longer.map(([first]) => spelled(first)).join('')}${without}/]${rest}`,
+    ...longer.map(
+      ([first, all]) =>
+        `[${spelled(first)}]${allBut(
+          all.map((text) => text.slice(1)),
+          without,
+        )}`,
+    ),
   ]
   return `(?:${ways.join('|')})`
 }

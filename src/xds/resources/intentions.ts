@@ -6,7 +6,7 @@
  * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
  * matches.
  */
-import { foldCase } from '#base'
+import { coversName, foldCase, isWildcardName, nameBreadth } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
@@ -85,7 +85,7 @@ const identity = ({ Principal: regex, Source }: IntentionRule): Principal => ({
   authenticated: {
     principal_name: {
       safe_regex: {
-        regex: Source === '*' ? regex : regex.replace(/\/svc\/[^/]*$/, () => `/svc/${anySpelling(Source)}$`),
+        regex: isWildcardName(Source) ? regex : regex.replace(/\/svc\/[^/]*$/, () => `/svc/${anySpelling(Source)}$`),
       },
     },
   },
@@ -106,18 +106,19 @@ function anySpelling(name: string): string {
 const RANK: Readonly<Record<string, number>> = { deny: 0, '': 1, allow: 2 }
 const isGeneral = ({ SourceDatacenter }: IntentionRule): number => Number(SourceDatacenter === '')
 const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
-  (b.Precedence - a.Precedence || isGeneral(a) - isGeneral(b) || (RANK[a.Action] ?? 0) - (RANK[b.Action] ?? 0)) < 0
-
-const isSameSource = (a: IntentionRule, b: IntentionRule): boolean => foldCase(a.Source) === foldCase(b.Source)
+  (b.Precedence - a.Precedence ||
+    nameBreadth(a.Source) - nameBreadth(b.Source) ||
+    isGeneral(a) - isGeneral(b) ||
+    (RANK[a.Action] ?? 0) - (RANK[b.Action] ?? 0)) < 0
 
 /** Whether `rule` matches every source service that `other` matches. */
 const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
-  (rule.Source === '*' || isSameSource(rule, other)) &&
+  coversName(rule.Source, other.Source) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
 /** Whether any source service matches both rules. */
 const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
-  (a.Source === '*' || b.Source === '*' || isSameSource(a, b)) &&
+  (coversName(a.Source, b.Source) || coversName(b.Source, a.Source)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
 /**

@@ -1,0 +1,42 @@
+/**
+ * The three forms of an intention's source or destination: a service's name, `<namespace>_*` and `*`. The wire codec,
+ * the ACL rules and every evaluator of intentions share these functions, so that they agree on what a wildcard matches.
+ */
+import { foldCase } from './fold-case.ts'
+import { isNamespaceName, namespaceWildcard, splitQualifiedName } from './namespaces.ts'
+
+const SUFFIX = namespaceWildcard('')
+
+/** Returns the lower-case namespace of a namespace wildcard, or undefined for any other name. */
+export function wildcardNamespace(name: string): string | undefined {
+  const namespace = name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : ''
+  return isNamespaceName(namespace) ? namespace.toLowerCase() : undefined
+}
+
+/** Whether a name is `<namespace>_*`. */
+export const isNamespaceWildcard = (name: string): boolean => wildcardNamespace(name) !== undefined
+
+/** Whether a name is `*` or `<namespace>_*`, and so does not denote a service. */
+export const isWildcardName = (name: string): boolean => name === '*' || isNamespaceWildcard(name)
+
+/** Orders names from the most specific: 0 for a service, 1 for a namespace wildcard, 2 for `*`. */
+export const nameBreadth = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
+
+/**
+ * Returns the case-folded names that match everything that `name` matches, most specific first. For `prod_api`, these
+ * are `prod_api`, `prod_*` and `*`.
+ */
+export function coveringNames(name: string): readonly string[] {
+  if (name === '*') return [name]
+  const folded = foldCase(name)
+  const wildcard = namespaceWildcard(splitQualifiedName(folded).namespace)
+  return folded === wildcard ? [wildcard, '*'] : [folded, wildcard, '*']
+}
+
+/** Whether `pattern` matches every service that `name` matches. */
+export function coversName(pattern: string, name: string): boolean {
+  if (pattern === '*') return true
+  return isNamespaceWildcard(pattern)
+    ? coveringNames(name).includes(foldCase(pattern))
+    : foldCase(pattern) === foldCase(name)
+}
