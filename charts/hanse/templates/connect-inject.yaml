@@ -15,6 +15,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, services, namespaces]
     verbs: [list, watch]
+  # The webhook reads a pod's namespace directly, because the namespace may have been labeled a moment ago.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
   {{- if .Values.global.acls.manageSystemACLs }}
   # A pod's ServiceAccount determines which service the pod may register as.
   - apiGroups: [""]
@@ -55,7 +59,9 @@ subjects:
 {{- range $inject.k8sAllowNamespaces }}{{- if regexMatch $isName (toString .) }}{{- $allowed = append $allowed (toString .) }}{{- end }}{{- end }}
 {{- $limits = append $limits (ternary (dict "key" $byName "operator" "DoesNotExist") (dict "key" $byName "operator" "In" "values" $allowed) (empty $allowed)) }}
 {{- end }}
-{{- $annotation := "\"consul.hashicorp.com/connect-inject\"" }}
+{{- $label := "consul.hashicorp.com/connect-inject" }}
+{{- $usesLabel := or $inject.namespaceLabel .Values.global.enableConsulNamespaces }}
+{{- $annotation := quote $label }}
 {{- $isSet := printf "has(object.metadata.annotations) && %s in object.metadata.annotations" $annotation }}
 {{- $isOff := printf "object.metadata.annotations[%s] in [\"false\", \"False\", \"FALSE\", \"f\", \"F\", \"0\"]" $annotation }}
 # The controller writes caBundle into this object. With failurePolicy Fail, a controller outage blocks every pod that is sent to the webhook,
@@ -68,8 +74,15 @@ metadata:
     {{- $labels | nindent 4 }}
     component: connect-injector
 webhooks:
-  {{- /* Three webhooks: new pods in other namespaces, new pods in the release namespace, and ephemeral containers of injected pods. */}}
-  {{- range $for := list "" "own-namespace." "ephemeral." }}
+  {{- /*
+  The webhooks are for new pods in other namespaces, new pods in the release namespace, and ephemeral containers of injected pods. A
+  matchCondition cannot read a namespace's labels, so the first two have a counterpart for labeled namespaces.
+  */}}
+  {{- $webhooks := list "" "own-namespace." "ephemeral." }}
+  {{- if $usesLabel }}{{- $webhooks = concat $webhooks (list "labeled." "labeled.own-namespace.") }}{{- end }}
+  {{- range $for := $webhooks }}
+  {{- $isOwn := hasSuffix "own-namespace." $for }}
+  {{- $isLabeled := hasPrefix "labeled." $for }}
   {{- $isEphemeral := eq $for "ephemeral." }}
   - name: {{ $for }}{{ $name }}-connect-injector.consul.hashicorp.com
     admissionReviewVersions: [v1]
@@ -90,14 +103,17 @@ webhooks:
         resources: [{{ ternary "pods/ephemeralcontainers" "pods" $isEphemeral }}]
     {{- $expressions := $limits }}
     {{- if not $isEphemeral }}
-    {{- $expressions = append $limits (dict "key" $byName "operator" (ternary "NotIn" "In" (eq $for "")) "values" (list $own)) }}
+    {{- $expressions = append $limits (dict "key" $byName "operator" (ternary "In" "NotIn" $isOwn) "values" (list $own)) }}
+    {{- if $usesLabel }}
+    {{- $expressions = append $expressions (dict "key" $label "operator" (ternary "In" "NotIn" $isLabeled) "values" (list "true")) }}
+    {{- end }}
     {{- end }}
     namespaceSelector:
       {{- toYaml (set (deepCopy $selector) "matchExpressions" $expressions) | nindent 6 }}
     {{- if $isEphemeral }}
     objectSelector:
       matchLabels: { consul.hashicorp.com/connect-inject-status: injected }
-    {{- else if $for }}
+    {{- else if $isOwn }}
     # The chart's own pods, including the controller, must be able to start without the webhook.
     objectSelector:
       matchExpressions:
@@ -108,7 +124,7 @@ webhooks:
       # hostNetwork pods are never injected. They include the CNI pods, which must start before the controller can.
       - name: has-its-own-network
         expression: "!has(object.spec.hostNetwork) || !object.spec.hostNetwork"
-      {{- if and $inject.default (not $for) }}
+      {{- if or $isLabeled (and $inject.default (not $isOwn)) }}
       - name: does-not-opt-out
         expression: '!({{ $isSet }} && {{ $isOff }})'
       {{- else }}

@@ -5,15 +5,14 @@
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
-import { isExemptInReleaseNamespace } from '../injection/admission.ts'
-import { PodAdmissions } from '../injection/injector.ts'
+import { PodAdmissions } from '../injection/pod-admissions.ts'
 import { reconcileWebhookCertificate } from './certificates.ts'
 import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
 import { Reconciler } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
 import { serversForPods } from './servers.ts'
 import { type ControllerSettings, isSecondary } from './settings.ts'
-import { type PodAdmission, Webhook } from './webhook.ts'
+import { Webhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
 
 const HOUR_MS = 3_600_000
@@ -47,13 +46,8 @@ export class AdmissionServer {
     // down.
     this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
     const servers = () => serversForPods(settings, names, secrets)
-    const pods = injection.enabled ? new PodAdmissions(injection, servers, dependencies) : undefined
-    const admitPod: PodAdmission | undefined =
-      pods &&
-      ((pod, namespace) =>
-        namespace === settings.namespace && isExemptInReleaseNamespace(pod)
-          ? { allowed: true }
-          : pods.admit(pod, namespace))
+    const release = { settings: injection, servers, releaseNamespace: settings.namespace }
+    const admitPod = injection.enabled ? new PodAdmissions(release, dependencies).admit : undefined
     const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
     this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod, probes })
     const run = async () => {

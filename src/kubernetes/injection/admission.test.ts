@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { admitEphemeralContainers, admitPod, type InjectionContext, isExemptInReleaseNamespace } from './admission.ts'
+import { admitEphemeralContainers, admitPod, type InjectionContext, isSelectedForInjection } from './admission.ts'
 import { injectedPod } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
 import { podOptions } from './pod-options.ts'
@@ -60,9 +60,73 @@ test('containers that are added after injection are checked too', () => {
   assert.ok(admitEphemeralContainers(changed({ ephemeralContainers: [first, { name: 'next' }] }), debugged).allowed)
 })
 
+function isSelected(pod: Partial<InjectablePod['metadata']>, label: string, settings = {}, namespace = 'shop') {
+  const context = {
+    ...{ settings: { ...CONTEXT.settings, ...settings }, releaseNamespace: 'mesh' },
+    labelsOf: () => ({ [INJECT]: label }),
+  }
+  return isSelectedForInjection({ ...podWith({}), metadata: { name: 'web', ...pod } }, namespace, context)
+}
+
 test("in the release's namespace only pods that opt in are injected, and never the release's own", () => {
-  const { metadata, spec } = podWith({})
-  assert.equal(isExemptInReleaseNamespace({ metadata, spec }), false)
-  assert.equal(isExemptInReleaseNamespace({ metadata: { name: 'web' }, spec }), true)
-  assert.equal(isExemptInReleaseNamespace({ metadata: { ...metadata, labels: { app: 'consul' } }, spec }), true)
+  const settings = { byDefault: true, namespaceLabel: true }
+  const annotations = { [INJECT]: 'true' }
+  assert.equal(isSelected({ annotations }, '', settings, 'mesh'), true)
+  assert.equal(isSelected({}, 'true', settings, 'mesh'), true)
+  assert.equal(isSelected({}, '', settings, 'mesh'), false)
+  assert.equal(isSelected({ annotations, labels: { app: 'consul' } }, 'true', settings, 'mesh'), false)
+})
+
+test("a namespace's label overrides the default if a setting enables it, and a pod's annotation overrides both", () => {
+  assert.equal(isSelected({}, 'true'), false)
+  assert.equal(isSelected({}, 'false', { byDefault: true }), true)
+  for (const settings of [{ namespaceLabel: true }, { qualifiedNames: true }]) {
+    assert.equal(isSelected({}, 'true', settings), true)
+    assert.equal(isSelected({}, 'true', settings, 'kube-system'), false)
+    assert.equal(isSelected({ annotations: { [INJECT]: 'false' } }, 'true', settings), false)
+    assert.equal(isSelected({}, 'false', { ...settings, byDefault: true }), false)
+    assert.equal(isSelected({ annotations: { [INJECT]: 'true' } }, 'false', settings), true)
+  }
+})
+
+const NAMESPACED = { ...CONTEXT.settings, qualifiedNames: true }
+const injectedWith = (pod: InjectablePod, settings: InjectionSettings) =>
+  injectedPod(pod, podOptions(pod, {}, settings), settings, CONTEXT.servers())
+
+test('a pod stays namespaced or flat as it was injected, whatever its manifest claims', () => {
+  const pod = podWith({ containers: [{ name: 'main', ports: [{ containerPort: 80 }] }] })
+  const namespaced = injectedWith(pod, NAMESPACED)
+  assert.equal(podOptions(namespaced, {}, CONTEXT.settings).isNamespaced, true)
+  assert.equal(namespaced.metadata.annotations?.['consul.hashicorp.com/connect-service-port'], undefined)
+  const flat = injected(podWith({}, { 'consul.hashicorp.com/namespaces-status': 'enabled' }))
+  assert.equal(podOptions(flat, {}, NAMESPACED).isNamespaced, false)
+})
+
+test("Envoy starts before a pod's init containers if the pod is namespaced or asks for it", () => {
+  const positionOf = (settings: InjectionSettings, first = '') => {
+    const annotations = { 'consul.hashicorp.com/sidecar-proxy-before-init-containers': first }
+    const { spec } = injectedWith(podWith({ initContainers: [{ name: 'migrate' }] }, annotations), settings)
+    return spec.initContainers?.findIndex(({ name }) => name === 'migrate')
+  }
+  assert.equal(positionOf(NAMESPACED), 2)
+  assert.equal(positionOf(NAMESPACED, 'false'), 0)
+  assert.equal(positionOf({ ...NAMESPACED, nativeSidecars: false }), 0)
+  assert.equal(positionOf(CONTEXT.settings), 0)
+  assert.equal(positionOf(CONTEXT.settings, 'true'), 2)
+  assert.equal(positionOf({ ...CONTEXT.settings, sidecarFirst: true }), 2)
+})
+
+test("a namespaced pod's upstreams have qualified names, by default in the pod's namespace", () => {
+  const upstreamsOf = (text: string, settings = NAMESPACED) => {
+    const { metadata, spec } = podWith({}, { 'consul.hashicorp.com/connect-service-upstreams': text })
+    const { upstreams } = podOptions({ metadata: { ...metadata, namespace: 'shop' }, spec }, {}, settings)
+    return upstreams.map(({ name, datacenter }) => `${name}@${datacenter}`).join(' ')
+  }
+  assert.equal(upstreamsOf('db:1, db.prod:2, db.prod:3:dc2, db.default:4'), 'shop_db@ prod_db@ prod_db@dc2 db@')
+  assert.equal(upstreamsOf('db.svc:1, db.svc.dc2.dc:2, db.svc.prod.ns.dc2.dc:3'), 'shop_db@ shop_db@dc2 prod_db@dc2')
+  assert.equal(upstreamsOf('prepared_query:near:1'), 'near@')
+  assert.equal(upstreamsOf('db.prod:1', { ...NAMESPACED, nameMigration: 'prepare' }), 'db@')
+  for (const text of ['db.a_b:1', 'db.:1', 'db.prod.part:1', 'db.svc.prod.ns.other.peer:1', 'db.svc.prod.ns:1:dc2'])
+    assert.throws(() => upstreamsOf(text), /expected NAME\[\.NAMESPACE\]/, text)
+  assert.throws(() => upstreamsOf('db.prod:1', CONTEXT.settings), /requires global\.enableConsulNamespaces/)
 })

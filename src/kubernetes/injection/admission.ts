@@ -2,7 +2,7 @@
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
 import { HanseError, messageOf } from '#base'
-import { Annotations, ignoredAnnotationWarnings } from './annotations.ts'
+import { INJECT_KEY, ignoredAnnotationWarnings } from './annotations.ts'
 import { injectedPod, type PodServerConnection } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { podOptions, shouldInject } from './pod-options.ts'
@@ -19,6 +19,10 @@ export interface InjectionContext {
   readonly servers: () => PodServerConnection
   /** The labels of a namespace; empty if it is unknown. */
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
+  /** The annotations of a namespace. */
+  readonly annotationsOf?: (namespace: string) => Readonly<Record<string, string>>
+  /** The namespace of the Helm release. */
+  readonly releaseNamespace?: string
 }
 
 /** The `response` of an AdmissionReview, without its UID. */
@@ -33,10 +37,11 @@ export interface AdmissionResponse {
 }
 
 /** Decides whether to allow, inject or reject a pod. */
-export function admitPod(pod: InjectablePod, namespace: string, context: InjectionContext): AdmissionResponse {
+export function admitPod(written: InjectablePod, namespace: string, context: InjectionContext): AdmissionResponse {
+  const pod = { ...written, metadata: { ...written.metadata, namespace } }
   const { settings, servers, labelsOf } = context
   try {
-    if (!shouldInject(pod, namespace, settings)) {
+    if (!isSelectedForInjection(pod, namespace, context)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       assertNoContainerRunsAsProxy(pod)
       return { allowed: true }
@@ -68,12 +73,30 @@ export function admitEphemeralContainers(
   }
 }
 
+type SelectionContext = Pick<InjectionContext, 'settings' | 'labelsOf' | 'releaseNamespace'>
+
 /**
- * Whether a pod in the Helm release's namespace is exempt from injection. `connectInject.default` does not apply in
- * that namespace, and the chart's own pods are never injected.
+ * Whether the webhook injects a pod. In the Helm release's namespace `connectInject.default` does not apply, and the
+ * chart's own pods are never injected.
+ *
+ * @throws ANNOTATION_INVALID
  */
-export const isExemptInReleaseNamespace = ({ metadata }: InjectablePod): boolean =>
-  metadata.labels?.['app'] === 'consul' || new Annotations(metadata.annotations).text('connect-inject') === ''
+export function isSelectedForInjection(pod: InjectablePod, namespace: string, context: SelectionContext): boolean {
+  const { settings, labelsOf, releaseNamespace } = context
+  if (namespace !== releaseNamespace) return shouldInject(pod, namespace, settings, labelsOf(namespace))
+  if (pod.metadata.labels?.['app'] === 'consul') return false
+  return shouldInject(pod, namespace, { ...settings, byDefault: false }, labelsOf(namespace))
+}
+
+/** Whether some labels on the pod's namespace would cause the pod to be injected. */
+export function mayBeInjected(pod: InjectablePod, namespace: string, context: Omit<SelectionContext, 'labelsOf'>) {
+  try {
+    return isSelectedForInjection(pod, namespace, { ...context, labelsOf: () => ({ [INJECT_KEY]: 'true' }) })
+  } catch {
+    // The pod is rejected for its annotation.
+    return false
+  }
+}
 
 function rejection(error: unknown): AdmissionResponse {
   const code = error instanceof HanseError ? error.status : 500

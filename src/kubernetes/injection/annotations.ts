@@ -8,6 +8,9 @@ import { kubernetesError } from '../errors.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
 
+/** The pod annotation and namespace label that request injection. */
+export const INJECT_KEY = `${PREFIX}connect-inject`
+
 /** Keys of the annotations and labels that the injector writes. */
 export const INJECTION_KEYS = {
   status: `${PREFIX}connect-inject-status`,

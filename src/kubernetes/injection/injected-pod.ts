@@ -55,13 +55,13 @@ export function injectedPod(
   const sidecars = options.services.map((service, index) => sidecar(service, index, pod, options, settings))
   const own = [initContainer(pod, options, settings, servers), ...(settings.nativeSidecars ? sidecars : [])]
   const others = applications(spec.initContainers ?? [])
-  const running = others.findIndex(isNativeSidecar)
+  const running = startsSidecarFirst(pod, options, settings) ? 0 : others.findIndex(isNativeSidecar)
   const [before, behind] = running < 0 ? [others, []] : [others.slice(0, running), others.slice(running)]
   return {
     ...pod,
     metadata: {
       ...metadata,
-      annotations: { ...metadata.annotations, ...injectedAnnotations(pod, options) },
+      annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options) },
       labels: {
         ...metadata.labels,
         [INJECTION_KEYS.status]: INJECTED_STATUS,
@@ -82,6 +82,24 @@ export function injectedPod(
     },
   }
 }
+
+/** Whether Envoy starts before the pod's own init containers, so that they can call the mesh. */
+export const startsSidecarFirst = (
+  { metadata }: InjectablePod,
+  { isNamespaced }: PodOptions,
+  { sidecarFirst, nativeSidecars }: InjectionSettings,
+): boolean =>
+  new Annotations(metadata.annotations).bool('sidecar-proxy-before-init-containers', isNamespaced || sidecarFirst) &&
+  nativeSidecars
+
+const STATUS_KEYS: readonly string[] = [
+  ...[INJECTION_KEYS.transparentProxyStatus, INJECTION_KEYS.ipv6Status],
+  ...[INJECTION_KEYS.exposedPaths, INJECTION_KEYS.namespacesStatus],
+]
+
+/** Drops what an earlier injection recorded, in case the manifest was copied from a running pod. */
+const withoutStatus = (annotations: Readonly<Record<string, string>> = {}) =>
+  Object.fromEntries(Object.entries(annotations).filter(([key]) => !STATUS_KEYS.includes(key)))
 
 /**
  * The additional services of a multi-service pod: all except the service named after the pod's ServiceAccount. Each
@@ -110,16 +128,18 @@ function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: Pod
 }
 
 function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOptions) {
-  const { transparentProxy, exposedPaths, metrics, services } = options
+  const { transparentProxy, exposedPaths, metrics, services, isNamespaced } = options
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
   const isExplicit = metadata.annotations?.[INJECTION_KEYS.servicePort] !== undefined || services.length > 1
   return {
     [INJECTION_KEYS.status]: INJECTED_STATUS,
+    ...(isNamespaced ? { [INJECTION_KEYS.namespacesStatus]: 'enabled' } : {}),
     ...(transparentProxy ? { [INJECTION_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTION_KEYS.ipv6Status]: 'enabled' } : {}),
     ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
-    ...(isExplicit || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
+    // A namespaced pod's ports come from its Services.
+    ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',

@@ -8,6 +8,8 @@ export const InjectionSettings = struct('InjectionSettings', {
   enabled: bool,
   /** Whether pods without the `connect-inject` annotation are injected. */
   byDefault: bool,
+  /** Whether the namespace label `connect-inject` overrides `byDefault`. With `qualifiedNames`, it always does. */
+  namespaceLabel: bool,
   /** Namespaces whose pods may be injected; `*` matches all. */
   allowNamespaces: list(string),
   /** Namespaces whose pods are never injected. Takes precedence over `allowNamespaces`. */
@@ -29,6 +31,10 @@ export const InjectionSettings = struct('InjectionSettings', {
   redirectorPort: int,
   /** Whether the cluster supports native sidecars (Kubernetes 1.29 and later). */
   nativeSidecars: bool,
+  /** Whether Envoy starts before the pod's own init containers. With `qualifiedNames`, that is always the default. */
+  sidecarFirst: bool,
+  /** Whether the UIDs of the injected containers come from the range that OpenShift assigns to the namespace. */
+  openshift: bool,
   /**
    * The preStop delay of application containers, which gives downstream services time to stop sending requests; 0 if
    * the cluster does not support the preStop `sleep` action.

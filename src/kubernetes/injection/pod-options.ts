@@ -51,6 +51,8 @@ export interface PodMetrics {
 
 /** A pod's resolved mesh options. */
 export interface PodOptions {
+  /** Whether the pod's services have qualified names. This is decided at injection, for the life of the pod. */
+  readonly isNamespaced: boolean
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
@@ -75,8 +77,12 @@ export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNam
   return allowNamespaces?.includes('*') === true || allowNamespaces?.includes(namespace) === true
 }
 
+/** Whether a namespace's `connect-inject` label has an effect. Earlier releases ignored it, so it needs a setting. */
+export const usesNamespaceLabel = ({ namespaceLabel, qualifiedNames }: InjectionSettings): boolean =>
+  namespaceLabel || qualifiedNames
+
 /**
- * Whether a pod should be injected.
+ * Whether a pod should be injected. The pod's annotation overrides the namespace's label, which overrides the setting.
  *
  * @throws ANNOTATION_INVALID
  */
@@ -84,11 +90,15 @@ export function shouldInject(
   { metadata, spec }: InjectablePod,
   namespace: string,
   settings: InjectionSettings,
+  namespaceLabels: Readonly<Record<string, string>> = {},
 ): boolean {
   if (!isNamespaceAllowed(namespace, settings)) return false
   // A hostNetwork pod shares the node's addresses, so its proxy would intercept other pods' traffic.
   if (spec.hostNetwork || metadata.annotations?.[INJECTION_KEYS.status]) return false
-  return new Annotations(metadata.annotations).bool('connect-inject', settings.byDefault)
+  // The webhook's namespaceSelector matches the exact value, so no other spelling of a boolean counts.
+  const label = usesNamespaceLabel(settings) ? new Annotations(namespaceLabels).text('connect-inject') : ''
+  const ofNamespace = label === 'true' || (settings.byDefault && label !== 'false')
+  return new Annotations(metadata.annotations).bool('connect-inject', ofNamespace)
 }
 
 /**
@@ -109,6 +119,8 @@ export function podOptions(
   }
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
+  const isNamespaced = isStored ? annotations.text('namespaces-status') === 'enabled' : settings.qualifiedNames
+  const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: settings.nameMigration === 'prepare' }
   const ofNamespace = new Annotations(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
   const transparentProxy = isStored
     ? annotations.text('transparent-proxy-status') === 'enabled'
@@ -127,8 +139,9 @@ export function podOptions(
   const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
   const rewrittenProbes = !isStored && transparentProxy && overwrites ? probesToRewrite(pod) : []
   return {
+    isNamespaced,
     services,
-    upstreams: upstreamsOf(annotations),
+    upstreams: upstreamsOf(annotations, isNamespaced ? naming : undefined),
     transparentProxy,
     redirectsIPv6: transparentProxy && redirectsIPv6,
     exposedPaths: isStored

@@ -1,53 +1,82 @@
 /**
- * Parses the upstreams annotation, a comma-separated list of `db:5000`, `pay:5001:dc2`, `prepared_query:near:5002`, or
- * the labeled form `db.svc.dc2.dc:5000`.
+ * Parses the upstreams annotation, a comma-separated list of `db:5000`, `db.shop:5000`, `pay:5001:dc2`,
+ * `prepared_query:near:5002`, or the labeled form `db.svc.shop.ns.dc2.dc:5000`.
  *
  * Source: Consul's documentation of the annotation connect-service-upstreams.
  */
+import { isNamespaceName, qualifiedName } from '#mesh'
 import { type Annotations, invalidAnnotation } from './annotations.ts'
 
 /** An explicit upstream, which the pod calls on a localhost port. */
 export interface PodUpstream {
   readonly kind: 'service' | 'prepared_query'
+  /** The name in the catalog, which is a qualified name for a namespaced pod. */
   readonly name: string
+  /** The name as written in the annotation, without its namespace. */
+  readonly shortName: string
   /** The upstream's datacenter; empty for the pod's own datacenter. */
   readonly datacenter: string
   readonly port: number
 }
 
+/** How a namespaced pod names its upstreams. */
+export interface UpstreamNaming {
+  /** The pod's namespace, which is the default for its upstreams. */
+  readonly namespace: string
+  /** True in the first step of a name migration, when not every service has its qualified name yet. */
+  readonly usesFlatNames: boolean
+}
+
 const NAME = 'connect-service-upstreams'
 const FORM = 'NAME:PORT, NAME:PORT:DATACENTER, prepared_query:NAME:PORT or NAME.svc[.DATACENTER.dc]:PORT'
+const NAMESPACED_FORM =
+  'NAME[.NAMESPACE]:PORT[:DATACENTER], prepared_query:NAME:PORT or NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT'
 
-/** @throws ANNOTATION_INVALID */
-export const upstreamsOf = (annotations: Annotations): readonly PodUpstream[] => annotations.words(NAME).map(upstreamOf)
+/**
+ * @param naming - undefined for a pod that is not namespaced
+ * @throws ANNOTATION_INVALID
+ */
+export const upstreamsOf = (annotations: Annotations, naming?: UpstreamNaming): readonly PodUpstream[] =>
+  annotations.words(NAME).map((text) => upstreamOf(text, naming))
 
-function upstreamOf(text: string): PodUpstream {
+function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstream {
   const words = text.split(':').map((word) => word.trim())
   const isQuery = words[0] === 'prepared_query'
   const [place = '', portText = '', behind = '', ...more] = isQuery ? words.slice(1) : words
   const port = /^\d+$/.test(portText) ? Number(portText) : 0
-  const bad = () => invalidAnnotation(NAME, text, FORM)
+  const bad = (form = naming ? NAMESPACED_FORM : FORM) => invalidAnnotation(NAME, text, form)
   if (place === '' || port < 1 || port > 65_535 || more.length > 0) throw bad()
   if (isQuery) {
     if (behind !== '') throw bad()
-    return { kind: 'prepared_query', name: place, datacenter: '', port }
+    return { kind: 'prepared_query', name: place, shortName: place, datacenter: '', port }
   }
-  const [name = '', label, ...labelled] = place.split('.')
-  if (label === undefined) return { kind: 'service', name, datacenter: behind, port }
-  // Namespaces, partitions and peers are not supported.
-  if (label !== 'svc' || behind !== '' || name === '') throw bad()
-  if (labelled.length === 0) return { kind: 'service', name, datacenter: '', port }
-  const [datacenter = '', kind] = labelled
-  if (labelled.length !== 2 || kind !== 'dc' || datacenter === '') throw bad()
-  return { kind: 'service', name, datacenter, port }
+  const [shortName = '', ...labels] = place.split('.')
+  const location = locationOf(labels, behind)
+  if (shortName === '' || location === undefined) throw bad()
+  const { namespace, datacenter } = location
+  if (namespace !== undefined && !isNamespaceName(namespace)) throw bad()
+  if (namespace !== undefined && !naming) throw bad(`${FORM}; a namespace requires global.enableConsulNamespaces`)
+  const name = !naming || naming.usesFlatNames ? shortName : qualifiedName(namespace ?? naming.namespace, shortName)
+  return { kind: 'service', name, shortName, datacenter, port }
+}
+
+/**
+ * Reads the labels after a service's name. Returns undefined for peers and partitions, which are not supported.
+ *
+ * @param behind - the datacenter after the port
+ */
+function locationOf(labels: readonly string[], behind: string) {
+  if (labels[0] !== 'svc') return labels.length > 1 ? undefined : { namespace: labels[0], datacenter: behind }
+  const match = /^svc(?:\.([^.]+)\.ns)?(?:\.([^.]+)\.dc)?$/.exec(labels.join('.'))
+  return match === null || behind !== '' ? undefined : { namespace: match[1], datacenter: match[2] ?? '' }
 }
 
 /** The environment variables that give the application its upstreams' addresses. */
 export const upstreamVariables = (upstreams: readonly PodUpstream[]): { name: string; value: string }[] =>
   upstreams
     .filter(({ kind }) => kind === 'service')
-    .flatMap(({ name, port }) => {
-      const prefix = `${name.replaceAll('-', '_').toUpperCase()}_CONNECT_SERVICE`
+    .flatMap(({ shortName, port }) => {
+      const prefix = `${shortName.replaceAll('-', '_').toUpperCase()}_CONNECT_SERVICE`
       return [
         { name: `${prefix}_HOST`, value: '127.0.0.1' },
         { name: `${prefix}_PORT`, value: String(port) },

@@ -8,7 +8,7 @@ import { KubeApi, type KubeApiOptions } from '../api/kube-api.ts'
 import { Reconciler } from '../controller/reconciler.ts'
 import { Webhook } from '../controller/webhook.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { PodAdmissions } from '../injection/injector.ts'
+import { PodAdmissions } from '../injection/pod-admissions.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 
 export interface PodTasksOptions {
@@ -34,7 +34,7 @@ export async function startPodTasks({ kube, server, webhookPort }: PodTasksOptio
     dependencies,
   )
   const servers = () => ({ httpAddress: server, grpcAddress: server, caPem: '', authMethod: '' })
-  const { admit } = new PodAdmissions(settings, servers, dependencies)
+  const { admit } = new PodAdmissions({ settings, servers }, dependencies)
   const probes = { isReady: () => true, stuck: () => [] }
   const webhook = new Webhook({ port: webhookPort, datacenter: 'dc1', log: silentLogger, admitPod: admit, probes })
   const ca = createCertificateAuthority({}, { clock: systemClock })

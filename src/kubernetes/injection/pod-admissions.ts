@@ -1,0 +1,57 @@
+/**
+ * Serves the admission reviews of pods on every controller replica: looks up the pod's namespace, on which the decision
+ * depends, and applies the rules of admission.ts.
+ */
+import { messageOf } from '#base'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject } from '../api/kube-api.ts'
+import { NAMESPACES } from '../api/resources.ts'
+import { type AdmissionResponse, admitPod, type InjectionContext, mayBeInjected } from './admission.ts'
+import type { InjectablePod } from './pods.ts'
+
+/** Well below the webhook's timeout of 10 seconds. */
+const LOOKUP_TIMEOUT_MS = 2_000
+
+/** The inputs of admission that are the same in every namespace. */
+export type ReleaseContext = Omit<InjectionContext, 'labelsOf' | 'annotationsOf'>
+
+/** Handles admission reviews for new pods. */
+export class PodAdmissions {
+  readonly #release: ReleaseContext
+  readonly #dependencies: InformerDependencies
+  readonly #namespaces: Informer<KubeObject>
+
+  constructor(release: ReleaseContext, dependencies: InformerDependencies) {
+    this.#release = release
+    this.#dependencies = dependencies
+    this.#namespaces = new Informer({ resource: NAMESPACES, onChange: () => {} }, dependencies)
+  }
+
+  readonly admit = async (pod: InjectablePod, namespace: string): Promise<AdmissionResponse> =>
+    admitPod(pod, namespace, await this.#contextFor(pod, namespace))
+
+  async #contextFor(pod: InjectablePod, name: string): Promise<InjectionContext> {
+    // Fast path: a pod that stays outside the mesh in any namespace does not wait for the lookup.
+    const namespace = mayBeInjected(pod, name, this.#release) ? await this.#namespace(name) : undefined
+    const { labels = {}, annotations = {} } = namespace?.metadata ?? {}
+    return { ...this.#release, labelsOf: () => labels, annotationsOf: () => annotations }
+  }
+
+  /**
+   * Asks the API server, because one `kubectl apply` often labels a namespace and creates its pods faster than the
+   * informer follows. The informer's copy is used while the API server does not answer.
+   *
+   * @throws the lookup's error if the namespace is not cached either, so that the webhook's failure policy decides
+   */
+  async #namespace(name: string): Promise<KubeObject | undefined> {
+    const { api, log } = this.#dependencies
+    try {
+      return await api.until(AbortSignal.timeout(LOOKUP_TIMEOUT_MS)).get(NAMESPACES, name)
+    } catch (error) {
+      log.debug('failed to read a namespace; using the cached copy', { namespace: name, error: messageOf(error) })
+      const cached = this.#namespaces.get(name)
+      if (cached === undefined) throw error
+      return cached
+    }
+  }
+}
