@@ -146,6 +146,7 @@ function stateOf(given: object) {
     PrimaryModifyIndex: 0,
     Servers: null,
     Services: null,
+    KubernetesServices: null,
     CreateIndex: 0,
     ModifyIndex: 0,
   }

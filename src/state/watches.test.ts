@@ -137,6 +137,7 @@ test('a write fires only the affected watches', () =>
             PrimaryModifyIndex: 0,
             Servers: null,
             Services: null,
+            KubernetesServices: null,
             CreateIndex: 0,
             ModifyIndex: 0,
           }),

@@ -6,6 +6,7 @@
 import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
+import { FederatedKubernetesService } from './kubernetes-service.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
 export const ReportingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
@@ -26,6 +27,11 @@ export const FederationState = struct('FederationState', {
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
   Services: wireOnly(wireOmitEmpty(list(string))),
+  /**
+   * Hanse extension: the ports and pods of the Kubernetes Services among `Services`. Pods are not listed in `Services`,
+   * where an earlier release would take them for services.
+   */
+  KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>

@@ -3,7 +3,7 @@
  *
  * A Service's addresses and ports are stored apart from its instances, so that they stay routable without any pod.
  */
-import { bool, int, list, string, struct } from '../schema/schema.ts'
+import { bool, int, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A TCP port of a Kubernetes Service. */
@@ -49,6 +49,15 @@ export const KubernetesService = struct('KubernetesService', {
   SessionAffinity: bool,
 })
 export type KubernetesService = ReturnType<typeof KubernetesService.of>
+
+/** The fields of a record that other datacenters need. Only records with `AppliesToVirtualIPs` are published. */
+export const FederatedKubernetesService = struct('FederatedKubernetesService', {
+  Service: string,
+  Ports: wireOmitEmpty(list(KubernetesServicePort)),
+  Hosts: wireOmitEmpty(list(string)),
+  SessionAffinity: wireOmitEmpty(bool),
+})
+export type FederatedKubernetesService = ReturnType<typeof FederatedKubernetesService.of>
 
 /** Deletes records by ID and then puts records, in one transaction. */
 export const KubernetesServicesRequest = struct('KubernetesServicesRequest', {

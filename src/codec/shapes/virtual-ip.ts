@@ -9,7 +9,7 @@ import { KubernetesService } from './kubernetes-service.ts'
 
 /** A service's virtual IP in this datacenter. */
 export const ServiceVirtualIp = struct('VirtualAddress', {
-  /** The service name, with `?port=` for a named port and `?dc=` for a service in another datacenter. */
+  /** The service name, with `?host=` for a pod, `?port=` for a named port and `?dc=` for a service in another datacenter. */
   Service: string,
   Address: string,
   /** Additional virtual IPs assigned externally, for example by Kubernetes. */

@@ -1,18 +1,28 @@
 /**
- * Virtual IP allocation. Each mesh service, and each of its named ports, gets an address from 240.0.0.1 upwards, which
- * transparent proxy clients dial.
+ * Virtual IP allocation. Each mesh service, and each of its named ports and individually callable pods, gets an address
+ * from 240.0.0.1 upwards, which transparent proxy clients dial.
  *
  * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries
  * and for services in other datacenters, and releases those that are no longer registered or configured. Each
  * datacenter allocates independently, so the same address means different services in different datacenters.
  */
 import { type Clock, foldCase, isWildcardName, type Logger, messageOf, type Timer } from '#base'
-import { type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
-import { namedPorts, parseUpstreamId, servicePortName, upstreamId } from '#mesh'
+import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
+import { namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { callOperation } from '../operation.ts'
 import { gatewayLinks } from './gateway-links.ts'
+import {
+  hostNamesOf,
+  MAX_HOST_IPS,
+  MAX_HOST_IPS_PER_NAMESPACE,
+  portNamesOf,
+  recordOfVirtualIps,
+  recordsByService,
+  remoteRecordsOf,
+  VirtualIpRetention,
+} from './kubernetes-virtual-ips.ts'
 import { logicalServiceName } from './service-topology.ts'
 import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
 
@@ -51,32 +61,81 @@ interface PendingChanges {
   readonly unused: readonly string[]
   /** Instances whose virtual IP tags are out of date. */
   readonly staleTags: readonly ServiceInstance[]
+  /** Namespaces with pods that get no virtual IP because of a limit. */
+  readonly overLimit: readonly string[]
 }
 
-function pendingChanges(tx: ReadTx, datacenter: string): PendingChanges {
-  const wanted = new Map(namesWithAddresses(tx, datacenter).map((name) => [foldCase(name), name]))
-  const held = tx.virtualAddresses.all().map(({ Service }) => Service)
-  const unused = held.filter((name) => !wanted.has(foldCase(name)) && tx.services.named(name).length === 0)
-  for (const name of held) wanted.delete(foldCase(name))
+/** The retained virtual IPs, and the current time. */
+interface Retention {
+  readonly retained: VirtualIpRetention
+  readonly nowMs: number
+}
+
+function pendingChanges(tx: ReadTx, datacenter: string, retention: Retention): PendingChanges {
+  const held = new Map(tx.virtualAddresses.all().map(({ Service }) => [foldCase(Service), Service]))
+  const { wanted, overLimit } = namesWithAddresses(tx, datacenter, held, retention)
+  const unused = [...held].flatMap(([key, name]) => (wanted.has(key) ? [] : [name]))
+  for (const key of held.keys()) wanted.delete(key)
   const hasStaleTags = (service: NodeService) => withVirtualIpTags(tx, service) !== service
   // Usually no instance is out of date, so nodes are looked up only when needed.
   const staleTags = tx.services.ofMesh().some(hasStaleTags)
     ? tx.services.all().filter(({ service }) => hasStaleTags(service))
     : []
-  return { missing: [...wanted.values()], unused, staleTags }
+  return { missing: [...wanted.values()], unused, staleTags, overLimit }
 }
 
 const hasChanges = ({ missing, unused, staleTags }: PendingChanges): boolean =>
   missing.length + unused.length + staleTags.length > 0
 
-function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
-  const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
-  const elsewhere = tx.federationStates
-    .all()
-    .flatMap(({ Datacenter, Services }) =>
-      Datacenter === here ? [] : (Services ?? []).map((name) => upstreamId(name, Datacenter, here)),
-    )
-  return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && !isWildcardName(name)), ...elsewhere]
+/** Returns the names that need or keep a virtual IP, keyed by their case-folded form, like `held`. */
+function namesWithAddresses(
+  tx: ReadTx,
+  here: string,
+  held: ReadonlyMap<string, string>,
+  { retained, nowMs }: Retention,
+): { readonly wanted: Map<string, string>; readonly overLimit: readonly string[] } {
+  const wanted = new Map<string, string>()
+  const want = (names: readonly string[]) => {
+    for (const name of names) wanted.set(foldCase(name), name)
+  }
+  want(servicesInMesh(tx))
+  const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)).filter(
+    (name) => name !== '' && !isWildcardName(name),
+  )
+  const withoutInstances = new Set(configured.map(foldCase).filter((key) => !wanted.has(key)))
+  want(configured)
+  for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
+  want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
+
+  const records = recordsByService(tx)
+  const listed = new Set(
+    [...records].flatMap(([service, own]) =>
+      (recordOfVirtualIps(own)?.Hosts ?? []).map((host) => serviceHostName(service, host)),
+    ),
+  )
+  const unused = [...held.keys()].filter(
+    (key) => !wanted.has(key) && !listed.has(key) && parseUpstreamId(key, '').datacenter === '',
+  )
+  const kept = retained.update(unused, withoutInstances, records, nowMs)
+  // A record counts only while the mesh knows its service.
+  const isKnown = (service: string) => wanted.has(service) || kept.has(service)
+  const known = [...records].flatMap(([service, own]) => (isKnown(service) ? [own] : []))
+  const hosts = hostNamesOf(
+    known.flatMap((own) => recordOfVirtualIps(own) ?? []),
+    (name) => held.has(foldCase(name)),
+  )
+  want([...kept].filter((key) => isKnown(parseUpstreamId(key, '').service)))
+  want([...known.flat().flatMap(portNamesOf), ...hosts.names])
+  return { wanted, overLimit: hosts.overLimit }
+}
+
+/** Returns the upstream IDs of another datacenter's services, named ports and pods. */
+function remoteNames(state: FederationState, here: string): readonly string[] {
+  const idOf = (name: string) => upstreamId(name, state.Datacenter, here)
+  const hosts = [...remoteRecordsOf(state).values()].flatMap(({ Service, Hosts }) =>
+    (Hosts ?? []).map((host) => serviceHostName(Service, host)),
+  )
+  return [...(state.Services ?? []), ...hosts.slice(0, MAX_HOST_IPS)].map(idOf)
 }
 
 /**
@@ -100,22 +159,24 @@ export function servicesInMesh(tx: ReadTx): readonly string[] {
 
 /** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
 export async function assignVirtualIps(state: State): Promise<boolean> {
-  return (await applyPendingChanges(state)) === undefined
+  return (await applyPendingChanges(state, { retained: new VirtualIpRetention(), nowMs: 0 })) === undefined
 }
 
+type Settled = Pick<PendingChanges, 'overLimit'> & { readonly watch: Watch }
+
 /**
- * Applies one batch of pending virtual IP changes. @returns a watch on the state that was read if nothing was pending,
- * otherwise undefined
+ * Applies one batch of pending virtual IP changes. @returns the state that was read, with its watch, if nothing was
+ * pending; otherwise undefined
  */
-async function applyPendingChanges(state: State): Promise<Watch | undefined> {
-  const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))
+async function applyPendingChanges(state: State, retention: Retention): Promise<Settled | undefined> {
+  const look = () => state.read((tx) => pendingChanges(tx, state.datacenter, retention))
   const seen = look()
   // Catch up with the store before releasing virtual IPs. On a lagging server, an address may look unused although a
   // new registration needs it. The commit would not detect that registration, because a commit does not validate the
   // lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
   const { value: due, watch } = seen.watch.fired ? look() : seen
-  if (!hasChanges(due)) return watch
+  if (!hasChanges(due)) return { watch, overLimit: due.overLimit }
   await state.write((tx) => {
     for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
     // A registration may have allocated the address in the meantime.
@@ -164,16 +225,29 @@ export function reconcileVirtualIps(
   let timer: Timer | undefined
   let cancel = () => {}
   let isStopped = false
+  let reported = ''
+  const retained = new VirtualIpRetention()
   const later = (ms: number) => {
+    timer?.cancel()
     if (!isStopped) timer = clock.after(ms, () => void look())
   }
   const look = async () => {
     try {
-      let watch: Watch | undefined
-      while (!isStopped && watch === undefined) watch = await applyPendingChanges(state)
-      if (watch?.fired) later(DEBOUNCE_MS)
-      else if (watch) cancel = watch.onFire(() => later(DEBOUNCE_MS))
-      if (isStopped) cancel()
+      cancel()
+      let settled: Settled | undefined
+      while (!isStopped && settled === undefined)
+        settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() })
+      if (settled === undefined || isStopped) return
+      const namespaces = settled.overLimit.join(', ')
+      if (namespaces !== '' && namespaces !== reported) {
+        const limits = { perNamespace: MAX_HOST_IPS_PER_NAMESPACE, perDatacenter: MAX_HOST_IPS }
+        log.warn('too many pods with host names: some get no virtual IP', { namespaces, ...limits })
+      }
+      reported = namespaces
+      const { nextReleaseMs } = retained
+      if (nextReleaseMs !== undefined) later(Math.max(DEBOUNCE_MS, nextReleaseMs - clock.nowMs()))
+      if (settled.watch.fired) later(DEBOUNCE_MS)
+      else cancel = settled.watch.onFire(() => later(DEBOUNCE_MS))
     } catch (error) {
       log.warn('failed to allocate virtual IPs, retrying', { error: messageOf(error) })
       later(RETRY_MS)

@@ -9,6 +9,7 @@ import {
   ACLToken,
   ConnectProxyConfig,
   FederationState,
+  KubernetesService,
   Node,
   NodeService,
   ServiceDefaults,
@@ -101,6 +102,20 @@ test('with default deny, only upstreams that an intention allows and the token m
     const asked = ServiceSpecificRequest.of({ ServiceName: 'api?dc=dc2' })
     const asOther = dc1.endpoints.call(catalog.virtualIpForService, asked, { token: OF_OTHERS })
     await assert.rejects(asOther, { code: 'PERMISSION_DENIED' })
+  })
+})
+
+test('a service is its own upstream if an intention allows it, or by default if it is a Kubernetes Service', async () => {
+  await datacenter({}, async (dc1) => {
+    const callsItself = async () => (await callable(dc1, 'web')).includes('web dc1 240.0.0.2')
+    await dc1.state.write((tx) => tx.putConfigEntry(intention('web', 'web', 'allow')))
+    assert.equal(await callsItself(), true)
+    await dc1.state.write((tx) => tx.deleteConfigEntry('service-intentions', 'web'))
+    assert.equal(await callsItself(), false)
+    await dc1.state.write((tx) => tx.putKubernetesService(KubernetesService.of({ ID: 'web', Service: 'web' })))
+    assert.equal(await callsItself(), true)
+    await dc1.state.write((tx) => tx.putConfigEntry(intention('web', 'web', 'deny')))
+    assert.equal(await callsItself(), false)
   })
 })
 

@@ -1,15 +1,16 @@
 /**
  * The implicit upstreams of a transparent proxy: every service that has a virtual IP in this datacenter and that the
- * proxy may call according to intentions or the default policy.
+ * proxy may call according to intentions or the default policy. That can include the proxy's own service.
  */
 import { foldCase } from '#base'
-import { IndexedVirtualUpstreams, ServiceSpecificRequest, VirtualUpstream } from '#codec'
+import { IndexedVirtualUpstreams, type KubernetesService, ServiceSpecificRequest, VirtualUpstream } from '#codec'
 import { allowedDestinationPredicate, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
+import { recordOfVirtualIps, recordsByService, remoteRecordsOf } from './kubernetes-virtual-ips.ts'
 
 /**
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
@@ -28,21 +29,29 @@ export const virtualUpstreams = readOperation({
   scope: 'here',
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = allowedDestinationPredicate(entrySource(tx), {
-      source,
-      datacenter,
-      defaultAllow,
-      allowsRequests: true,
-    })
+    const question = { source, datacenter, defaultAllow, allowsRequests: true }
+    const isCallable = allowedDestinationPredicate(entrySource(tx), question)
+    // As in Consul, the default policy alone does not make a service outside Kubernetes its own upstream.
+    const callsItself =
+      !defaultAllow ||
+      tx.kubernetesServices.ofService(source).length > 0 ||
+      allowedDestinationPredicate(entrySource(tx), { ...question, defaultAllow: false })(source)
     const settings = upstreamSettingsLookup(tx)
+    const recordsOf = kubernetesLookup(tx, datacenter)
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
-      const { service: Service, port: Port, datacenter: Datacenter } = parseUpstreamId(id, datacenter)
-      const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
-      if (isItself || !isCallable(Service)) return []
+      const target = parseUpstreamId(id, datacenter)
+      const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
+      if (!isCallable(Service)) return []
       const config = settings(Service)
-      // External destinations have no named ports.
-      if (Port !== '' && config.Destination !== null) return []
-      return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, CreateIndex, ...config })]
+      // External destinations have no named ports and no pods.
+      if ((Port !== '' || Host !== '') && config.Destination !== null) return []
+      const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
+      // The instances of an external destination dial its addresses themselves, not through a terminating gateway.
+      if (isItself && (!callsItself || config.Destination !== null)) return []
+      const Kubernetes = recordsOf(target)
+      return [
+        VirtualUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
+      ]
     })
     return IndexedVirtualUpstreams.of({ Upstreams })
   },
@@ -51,6 +60,36 @@ export const virtualUpstreams = readOperation({
     return { reply: { ...reply, Upstreams }, filtered }
   },
 })
+
+const shortLists = new WeakMap<KubernetesService, readonly KubernetesService[]>()
+
+/** Lists a record without its ClusterIPs and hosts. All upstreams of the record share the list. */
+function withoutAddresses(record: KubernetesService | undefined): readonly KubernetesService[] | null {
+  if (record === undefined) return null
+  const short = shortLists.get(record) ?? [{ ...record, ClusterIPs: null, Hosts: null }]
+  shortLists.set(record, short)
+  return short
+}
+
+/** Returns a function that gives the value of `VirtualUpstream.Kubernetes`. */
+function kubernetesLookup(
+  tx: ReadTx,
+  here: string,
+): (target: ReturnType<typeof parseUpstreamId>) => readonly KubernetesService[] | null {
+  const local = recordsByService(tx)
+  const remote = new Map<string, ReadonlyMap<string, KubernetesService> | undefined>()
+  return ({ service, host, port, datacenter }) => {
+    if (datacenter === here) {
+      const records = local.get(foldCase(service))
+      return host === '' && port === '' ? (records ?? null) : withoutAddresses(recordOfVirtualIps(records))
+    }
+    if (!remote.has(datacenter)) {
+      const state = tx.federationStates.get(datacenter)
+      remote.set(datacenter, state && remoteRecordsOf(state))
+    }
+    return withoutAddresses(remote.get(datacenter)?.get(foldCase(service)))
+  }
+}
 
 /**
  * Returns a function that looks up how downstream services must dial a service, according to service-defaults and

@@ -20,10 +20,17 @@ import {
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
 import { servicesInMesh } from '#endpoints'
-import type { ReadTx, State, Watch, WriteTx } from '#state'
+import { parseUpstreamId } from '#mesh'
+import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
 import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
+import {
+  comparableRecords,
+  MAX_PUBLISHED_BYTES,
+  type PublishedKubernetesServices,
+  publishedKubernetesServices,
+} from './published-kubernetes-services.ts'
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -42,6 +49,8 @@ const STATES_PER_COMMIT = 64
 
 /** Maximum number of services published per datacenter. */
 const MAX_SERVICES = 10_000
+/** Named ports are published only while all names fit into this size, because the state must fit into a transaction. */
+const MAX_NAME_BYTES = 480 * 1024
 
 /** The mesh gateways in this datacenter's catalog, in a stable order. */
 export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
@@ -56,8 +65,18 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
 }
 
 /** The services that other datacenters can call, in a stable order. */
-function catalogServices(tx: ReadTx): readonly string[] {
-  return [...new Set(servicesInMesh(tx))].sort().slice(0, MAX_SERVICES)
+export function catalogServices(tx: ReadTx, ofKubernetes: readonly string[]): readonly string[] {
+  const all = [...new Set([...servicesInMesh(tx), ...ofKubernetes])].sort()
+  const { services = [], ports = [] } = Object.groupBy(all, (name) =>
+    parseUpstreamId(name, '').port === '' ? 'services' : 'ports',
+  )
+  // Services come first, so that the many ports of one service cannot displace another service.
+  let bytes = services.reduce((sum, name) => sum + name.length, 0)
+  const fitting = ports.filter((name) => {
+    bytes += name.length
+    return bytes <= MAX_NAME_BYTES
+  })
+  return [...services, ...fitting].slice(0, MAX_SERVICES).sort()
 }
 
 /**
@@ -88,10 +107,11 @@ export class FederationStateAntiEntropy {
   readonly #stop = new AbortController()
   readonly #pause: Pause
   /**
-   * The service list that was last published, and the ModifyIndex of the locally replicated federation state before
-   * that write. The list is remembered here because a Consul primary does not store the list.
+   * The service lists that were last published, and the ModifyIndex of the locally replicated federation state before
+   * that write. The lists are remembered here because a Consul primary does not store them.
    */
-  #published: { readonly services: string; readonly before: number | undefined } | undefined
+  #published: { readonly services: string; readonly records: string; readonly before: number | undefined } | undefined
+  #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
@@ -118,22 +138,31 @@ export class FederationStateAntiEntropy {
     const backoff = new Backoff(RETRY, this.#dependencies)
     const failure = new PersistentFailureTracker(clock)
     while (!signal.aborted) {
+      const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
       const { value, watch } = state.read((tx) => ({
         ours: catalogGateways(tx),
-        services: catalogServices(tx),
+        services: catalogServices(tx, kubernetes.names),
         stored: tx.federationStates.get(this.#datacenter),
       }))
       const services = value.services.join()
+      const records = comparableRecords(kubernetes.records)
+      const watches = [watch, kubernetesWatch]
       const copied = value.stored?.ModifyIndex
-      const arrived = this.#published?.before === copied ? undefined : this.#published?.services
-      const knownServices = value.stored?.Services?.join() ?? arrived ?? ''
+      const arrived = this.#published?.before === copied ? undefined : this.#published
+      const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
+      const storedRecords = value.stored?.KubernetesServices
+      const knownRecords = storedRecords ? comparableRecords(storedRecords) : (arrived?.records ?? '')
       const same =
         value.stored !== undefined &&
         comparableForm(value.stored.MeshGateways) === comparableForm(value.ours) &&
-        knownServices === services
+        knownServices === services &&
+        knownRecords === records
       try {
         if (same) {
-          await this.#untilFired(watch, signal)
+          // A primary of an earlier Hanse release stores the services but drops the records, until it is upgraded.
+          const isDropped = records !== '' && !storedRecords && Boolean(value.stored?.Services)
+          await this.#untilFired(watches, signal, isDropped ? REPUBLISH_INTERVAL_MS : undefined)
+          if (!watches.some(({ fired }) => fired)) this.#published = undefined
           await sleep(clock, DEBOUNCE_MS, signal)
           continue
         }
@@ -144,15 +173,16 @@ export class FederationStateAntiEntropy {
             MeshGateways: value.ours.length === 0 ? null : value.ours,
             Servers: servers(),
             Services: value.services.length === 0 ? null : value.services,
+            KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
             UpdatedAt: new Date(clock.wallMs()).toISOString(),
           }),
         })
-        this.#published = { services, before: copied }
+        this.#published = { services, records, before: copied }
         backoff.reset()
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
         // Nothing to publish until the write is replicated back or the catalog changes again.
-        await this.#untilFired(watch, signal, REPUBLISH_INTERVAL_MS)
+        await this.#untilFired(watches, signal, REPUBLISH_INTERVAL_MS)
         await sleep(clock, DEBOUNCE_MS, signal)
       } catch (error) {
         if (signal.aborted) return
@@ -162,15 +192,31 @@ export class FederationStateAntiEntropy {
     }
   }
 
+  /** Returns the Kubernetes Services to publish. They are read again only after a change, which is rare. */
+  #readKubernetes(): StateReadResult<PublishedKubernetesServices> {
+    const last = this.#kubernetes
+    if (last !== undefined && !last.watch.fired) return last
+    const { state, log } = this.#dependencies
+    this.#kubernetes = state.read(publishedKubernetesServices)
+    const { omitted } = this.#kubernetes.value
+    if (omitted.length > (last?.value.omitted.length ?? 0)) {
+      log.warn(
+        'too many Kubernetes Services for the federation state: other datacenters do not learn the ports and pods of the largest',
+        { omitted: omitted.length, largest: omitted.at(-1), limitBytes: MAX_PUBLISHED_BYTES },
+      )
+    }
+    return this.#kubernetes
+  }
+
   /** @throws the signal's reason */
-  async #untilFired(watch: Watch, signal: AbortSignal, timeoutMs?: number): Promise<void> {
+  async #untilFired(watches: readonly Watch[], signal: AbortSignal, timeoutMs?: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const cancel = watch.onFire(resolve)
+    const cancels = watches.map((watch) => watch.onFire(resolve))
     const timer = timeoutMs === undefined ? undefined : this.#dependencies.clock.after(timeoutMs, resolve)
     try {
       await untilAborted(promise, signal)
     } finally {
-      cancel()
+      for (const cancel of cancels) cancel()
       timer?.cancel()
     }
   }
@@ -182,10 +228,15 @@ export function compareFederationStates(
   remote: readonly FederationState[],
 ): ReplicationDiff<FederationState> {
   const theirs = new Set(remote.map((state) => state.Datacenter))
-  const copied = new Map(local.map((state) => [state.Datacenter, state.PrimaryModifyIndex]))
+  const copied = new Map(local.map((state) => [state.Datacenter, state]))
+  const isCurrent = (state: FederationState) => {
+    const copy = copied.get(state.Datacenter)
+    // A copy that an earlier release made lacks the Kubernetes Services.
+    return copy?.PrimaryModifyIndex === state.ModifyIndex && !(state.KubernetesServices && !copy.KubernetesServices)
+  }
   return {
     deletions: local.filter((state) => !theirs.has(state.Datacenter)),
-    upserts: remote.filter((state) => copied.get(state.Datacenter) !== state.ModifyIndex),
+    upserts: remote.filter((state) => !isCurrent(state)),
   }
 }
 

@@ -1,0 +1,122 @@
+/**
+ * The virtual IPs that follow from KubernetesService records: those of ports and of single pods, in this datacenter and
+ * in others. Also decides which unused virtual IPs are kept for a while.
+ */
+import { foldCase } from '#base'
+import { type FederationState, KubernetesService } from '#codec'
+import { kubernetesServiceProblem, parseUpstreamId, serviceHostName, servicePortName, splitQualifiedName } from '#mesh'
+import type { ReadTx } from '#state'
+
+/** Maximum pods with a virtual IP in one datacenter. Each is a cluster in every sidecar that may call its service. */
+export const MAX_HOST_IPS = 8_192
+/** Maximum pods with a virtual IP in one namespace, so that one tenant cannot use up MAX_HOST_IPS. */
+export const MAX_HOST_IPS_PER_NAMESPACE = 1_024
+/** How long a Kubernetes Service or pod keeps its virtual IP after its last use. It covers the restart of a pod. */
+export const RETENTION_MS = 600_000
+/** Maximum retained virtual IPs. Indexed Jobs can produce new host names without end. */
+const MAX_RETAINED = 2_048
+
+/** Returns the record that applies to a service's virtual IPs. If there are several, the lowest ID wins. */
+export const recordOfVirtualIps = (records: readonly KubernetesService[] | undefined): KubernetesService | undefined =>
+  records?.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
+
+/** Returns this datacenter's records by case-folded service name. */
+export const recordsByService = (tx: ReadTx): ReadonlyMap<string, readonly KubernetesService[]> =>
+  Map.groupBy(tx.kubernetesServices.all(), ({ Service }) => foldCase(Service))
+
+/** Returns the upstream IDs of a record's named ports. */
+export const portNamesOf = ({ Service, Ports }: KubernetesService): readonly string[] =>
+  (Ports ?? []).flatMap(({ Name }) => (Name === '' ? [] : [servicePortName(Service, Name)]))
+
+/** The upstream IDs of the pods that get a virtual IP, and the namespaces whose pods exceed a limit. */
+export interface HostNames {
+  readonly names: readonly string[]
+  readonly overLimit: readonly string[]
+}
+
+/** Selects the pods that get a virtual IP. At a limit, a pod that `hasAddress` is not displaced by a new one. */
+export function hostNamesOf(records: readonly KubernetesService[], hasAddress: (name: string) => boolean): HostNames {
+  const pods = records.flatMap(({ Namespace, Service, Hosts }) =>
+    (Hosts ?? []).map((host) => ({ Namespace, name: serviceHostName(Service, host) })),
+  )
+  const { held = [], fresh = [] } = Object.groupBy(pods, ({ name }) => (hasAddress(name) ? 'held' : 'fresh'))
+  const counts = new Map<string, number>()
+  const names: string[] = []
+  const overLimit = new Set<string>()
+  for (const { Namespace, name } of [...held, ...fresh]) {
+    const count = (counts.get(Namespace) ?? 0) + 1
+    counts.set(Namespace, count)
+    if (count > MAX_HOST_IPS_PER_NAMESPACE || names.length >= MAX_HOST_IPS) overLimit.add(Namespace)
+    else names.push(name)
+  }
+  return { names, overLimit: [...overLimit] }
+}
+
+const remoteRecords = new WeakMap<FederationState, ReadonlyMap<string, KubernetesService>>()
+
+/**
+ * Returns the records that another datacenter has published, by case-folded service name. That datacenter may run any
+ * release, so an invalid record is skipped.
+ */
+export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, KubernetesService> {
+  const known = remoteRecords.get(state)
+  if (known !== undefined) return known
+  const inMesh = new Set(state.Services)
+  const records = new Map<string, KubernetesService>()
+  for (const published of state.KubernetesServices ?? []) {
+    const { Service } = published
+    const { namespace: Namespace, name: Name } = splitQualifiedName(Service)
+    const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
+    // A mesh service's name need not be a DNS label.
+    const isValid = kubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
+    if (isValid && inMesh.has(Service)) records.set(foldCase(Service), record)
+  }
+  remoteRecords.set(state, records)
+  return records
+}
+
+/**
+ * Delays the release of the virtual IPs of Kubernetes Services and their pods. Otherwise the restart of a single pod
+ * would free an address that clients have cached, and the next allocation would give it to another service.
+ *
+ * The times are in the leader's memory. A new leader starts every delay again.
+ */
+export class VirtualIpRetention {
+  /** When each retained name was first seen unused, oldest first. */
+  #unusedSince = new Map<string, number>()
+  #withoutInstances: ReadonlySet<string> = new Set()
+
+  /**
+   * Returns the case-folded names that keep their virtual IP.
+   *
+   * @param unused - the case-folded local names that have a virtual IP, but neither instances nor config entries
+   * @param withoutInstances - the case-folded names that only config entries refer to. Deleting the last entry takes
+   *   such a service out of the mesh at once, because its ClusterIP may have endpoints outside the mesh.
+   */
+  update(
+    unused: readonly string[],
+    withoutInstances: ReadonlySet<string>,
+    records: ReadonlyMap<string, readonly KubernetesService[]>,
+    nowMs: number,
+  ): ReadonlySet<string> {
+    const candidates = unused.filter((name) => {
+      const { service, port } = parseUpstreamId(name, '')
+      return port === '' && records.has(service) && !this.#withoutInstances.has(name)
+    })
+    const since = candidates.map((name) => [name, this.#unusedSince.get(name) ?? nowMs] as const)
+    this.#unusedSince = new Map(since.sort(([, a], [, b]) => a - b))
+    // A release can take several passes, so a name stays listed until its virtual IP is gone.
+    this.#withoutInstances = new Set([
+      ...withoutInstances,
+      ...unused.filter((name) => this.#withoutInstances.has(name)),
+    ])
+    const retained = since.slice(-MAX_RETAINED).filter(([, ms]) => nowMs < ms + RETENTION_MS)
+    return new Set(retained.map(([name]) => name))
+  }
+
+  /** The time at which the next retained virtual IP is due for release, if there is one. */
+  get nextReleaseMs(): number | undefined {
+    const [oldest] = this.#unusedSince.values()
+    return oldest === undefined ? undefined : oldest + RETENTION_MS
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Tests what a datacenter publishes about its Kubernetes Services, also to primaries that drop the extension.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
+import {
+  encode,
+  FederatedKubernetesService,
+  FederationState,
+  KubernetesService,
+  KubernetesServicePort,
+  ServiceVirtualIp,
+} from '#codec'
+import { State } from '#state'
+import { MAX_TRANSACTION_BYTES, openMemory } from '#store'
+import {
+  catalogServices,
+  compareFederationStates,
+  FederationStateAntiEntropy,
+  REPUBLISH_INTERVAL_MS,
+} from './federation-states.ts'
+import { publishedKubernetesServices } from './published-kubernetes-services.ts'
+
+const Ports = [
+  KubernetesServicePort.of({ Port: 80, Protocol: 'http', Default: true }),
+  KubernetesServicePort.of({ Port: 9090, Name: 'metrics' }),
+]
+const record = (Service: string, fields: Partial<KubernetesService> = {}) =>
+  KubernetesService.of({ ID: Service, Service, ClusterIPs: ['10.96.0.7'], Ports, AppliesToVirtualIPs: true, ...fields })
+
+async function datacenter(t: TestContext) {
+  const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom }
+  const engine = await openMemory()
+  const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
+  t.after(async () => {
+    await state.close()
+    await engine.close()
+  })
+  const put = (records: readonly KubernetesService[], withAddress: readonly string[]) =>
+    state.write((tx) => {
+      for (const each of records) tx.putKubernetesService(each)
+      for (const Service of withAddress) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address: '240.0.0.1' }))
+    })
+  return { dependencies, state, put, published: () => state.read(publishedKubernetesServices).value }
+}
+
+test('only the ports and pods of services with a virtual IP are published', async (t) => {
+  const { put, published } = await datacenter(t)
+  const records = [record('api'), record('flat', { AppliesToVirtualIPs: false, Ports: null }), record('outside')]
+  await put(records, ['api', 'api?host=api-0', 'api?host=api-1?dc=dc1', 'flat', 'outside?dc=dc1'])
+  assert.deepEqual(published(), {
+    names: ['api', 'api?port=metrics', 'flat'],
+    records: [FederatedKubernetesService.of({ Service: 'api', Ports, Hosts: ['api-0'] })],
+    omitted: [],
+  })
+})
+
+test('2,000 Services fit into a federation state, and huge ones are omitted first', async (t) => {
+  const { state, put, published } = await datacenter(t)
+  for (let batch = 0; batch < 10; batch++) {
+    const names = Array.from({ length: 200 }, (_, index) => `namespace-${batch}_service-${index}`)
+    await put(
+      names.map((name) => record(name)),
+      names,
+    )
+  }
+  const many = Array.from({ length: 256 }, (_, Port) =>
+    KubernetesServicePort.of({ Port, Name: `${Port}`.padEnd(63, 'x') }),
+  )
+  const huge = Array.from({ length: 30 }, (_, index) => `a-huge-${index}`)
+  await put(
+    huge.map((name) => record(name, { Ports: many })),
+    huge,
+  )
+  const { names, records, omitted } = published()
+  assert.ok(omitted.length > 0 && omitted.every((name) => huge.includes(name)))
+  const Services = state.read((tx) => catalogServices(tx, names)).value
+  assert.ok(Services.includes('namespace-9_service-99'))
+  const sent = FederationState.of({ Services, KubernetesServices: records })
+  assert.ok(encode(FederationState, sent).length < MAX_TRANSACTION_BYTES * 0.9)
+})
+
+test('records are published again, slowly, until an upgraded primary stores them', async (t) => {
+  const { dependencies, state, put } = await datacenter(t)
+  let writes = 0
+  let written: Promise<unknown> | undefined
+  let isUpgraded = false
+  const publisher = new FederationStateAntiEntropy('dc2', {
+    ...dependencies,
+    state,
+    servers: () => [],
+    apply: async ({ State: sent }) => {
+      assert.ok(sent)
+      writes++
+      written = state.write((tx) => tx.putFederationState(isUpgraded ? sent : { ...sent, KubernetesServices: null }))
+      await written
+    },
+  })
+  t.after(() => publisher.stop())
+  const minutesPass = async (minutes: number) => {
+    for (let step = 0; step < 10 * minutes; step++) {
+      await written
+      await new Promise(setImmediate)
+      dependencies.clock.advance(REPUBLISH_INTERVAL_MS / 10)
+    }
+  }
+  const stored = () => state.read((tx) => tx.federationStates.get('dc2')?.KubernetesServices).value
+  await put([record('api')], ['api'])
+  publisher.start()
+  await minutesPass(3)
+  assert.ok(writes <= 3, `${writes} writes`)
+  isUpgraded = true
+  await minutesPass(3)
+  assert.deepEqual(stored()?.[0]?.Ports, Ports)
+  const settled = writes
+  await minutesPass(3)
+  assert.equal(writes, settled)
+
+  await put([], ['api?host=api-0'])
+  await minutesPass(1)
+  assert.deepEqual(stored()?.[0]?.Hosts, ['api-0'])
+})
+
+test('an upgraded secondary replaces a copy that lacks the records', () => {
+  const KubernetesServices = [FederatedKubernetesService.of({ Service: 'api' })]
+  const remote = [FederationState.of({ Datacenter: 'dc1', ModifyIndex: 7, KubernetesServices })]
+  const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
+  assert.deepEqual(compareFederationStates([copy], remote).upserts, remote)
+  assert.deepEqual(compareFederationStates([{ ...copy, KubernetesServices }], remote).upserts, [])
+})
