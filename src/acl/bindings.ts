@@ -7,10 +7,18 @@
  * Source: docs/protocol/federation.md §11; the public binding rule reference.
  */
 import { HanseError, type Random } from '#base'
-import { type ACLBindingRule, type ACLRole, type ACLToken, compileFilter, type FilterFields } from '#codec'
+import {
+  type ACLBindingRule,
+  type ACLKubernetesPod,
+  type ACLRole,
+  type ACLToken,
+  compileFilter,
+  type FilterFields,
+} from '#codec'
 import { BindTemplateError, fillTemplate } from './bind-template.ts'
 import { aclError } from './errors.ts'
 import { isIdentityName } from './names.ts'
+import { isPodRule } from './pod-binding.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
 import type { StoredObjects } from './stored-objects.ts'
 import { checkTemplatedPolicy } from './templated-policies.ts'
@@ -31,13 +39,15 @@ export interface LoginIdentity {
   readonly selectable: Readonly<Record<string, unknown>>
   /** The values for bind name templates. Variables without a value are absent. */
   readonly variables: ReadonlyMap<string, string>
+  /** The pod that Kubernetes issued the credential to, if any. */
+  readonly pod?: ACLKubernetesPod
 }
 
 /** The policies, roles and identities to attach to the token that a login creates. */
 export type LoginLinks = Pick<
   ACLToken,
   'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'
->
+> & { readonly KubernetesPod?: ACLKubernetesPod }
 
 /**
  * Validates and normalizes a submitted binding rule for storage.
@@ -122,7 +132,7 @@ export function bindIdentity(
   stored: Pick<StoredObjects, 'roleByName' | 'policyByName'>,
   datacenter: string,
 ): LoginLinks | undefined {
-  const targets = matching.map((rule) => loginTarget(rule, identity))
+  const targets = matching.filter((rule) => !isPodRule(rule)).map((rule) => loginTarget(rule, identity))
   const named = (type: BindType) => [
     ...new Set(targets.filter((target) => target.type === type).map(({ name }) => name)),
   ]
@@ -141,6 +151,7 @@ export function bindIdentity(
     NodeIdentities: nonEmpty(named('node').map((name) => ({ NodeName: name, Datacenter: datacenter }))),
     TemplatedPolicies: nonEmpty(targets.flatMap(({ templated }) => templated ?? [])),
   }
+  if (identity.pod !== undefined && matching.some(isPodRule)) return { ...links, KubernetesPod: identity.pod }
   return Object.values(links).every((list) => list === null) ? undefined : links
 }
 

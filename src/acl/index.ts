@@ -10,7 +10,7 @@ export {
 } from './auth-methods.ts'
 export type { Access, Authorizer, DefaultPolicy, ReadCoverage } from './authorizer.ts'
 export { AuthorizerCache } from './authorizer-cache.ts'
-export { type BindType, bindIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
+export { type BindType, bindIdentity, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 export {
   anonymousToken,
   BOOTSTRAP_DESCRIPTION,
@@ -29,6 +29,14 @@ export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
+export {
+  ACCOUNT_BIND_NAME,
+  isAccountRule,
+  isPodRule,
+  NAMESPACED_LOGIN_META,
+  POD_POLICY_NAME,
+  podPolicies,
+} from './pod-binding.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
   checkBootstrapSecret,

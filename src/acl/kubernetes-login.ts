@@ -7,7 +7,7 @@
  * Source: docs/protocol/federation.md §11; Kubernetes API, authentication.k8s.io/v1.
  */
 import { HANSE_VERSION, type HanseError, messageOf } from '#base'
-import type { ACLAuthMethod, JsonObject } from '#codec'
+import type { ACLAuthMethod, ACLKubernetesPod, JsonObject } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { ConfigReader, configInvalid } from './config-reader.ts'
 import { aclError } from './errors.ts'
@@ -85,7 +85,8 @@ export async function kubernetesLogin(
     }),
   })
   if (review.status !== 200 && review.status !== 201) throw statusError(method, 'TokenReview', review)
-  const { namespace, name, uid } = reviewedAccount(method, parseBody(method, 'TokenReview', review), bearerToken)
+  const reviewed = parseBody(method, 'TokenReview', review)
+  const { namespace, name, uid } = reviewedAccount(method, reviewed, bearerToken)
   const account = await call({ method: 'GET', path: `/api/v1/namespaces/${namespace}/serviceaccounts/${name}` })
   if (account.status === 404) throw refused(method, `service account "${namespace}/${name}" does not exist`)
   if (account.status !== 200) throw statusError(method, 'ServiceAccount', account)
@@ -94,7 +95,27 @@ export async function kubernetesLogin(
     'annotations',
     SERVICE_NAME_ANNOTATION,
   ])
-  return serviceAccountIdentity(namespace, annotation === '' ? name : annotation, uid)
+  const pod = reviewedPod(reviewed, bearerToken, namespace)
+  const identity = serviceAccountIdentity(namespace, annotation === '' ? name : annotation, uid)
+  return pod === undefined ? identity : { ...identity, pod }
+}
+
+/** Maximum length of a Kubernetes object name. */
+const MAX_NAME_CHARACTERS = 253
+
+/**
+ * Returns the pod that an authenticated token is bound to. The API server authenticates such a token only while the
+ * pod exists. If the review does not name the pod, the token's claims do, and the API server has verified their
+ * signature.
+ */
+function reviewedPod(review: JsonObject, bearerToken: string, Namespace: string): ACLKubernetesPod | undefined {
+  const claims = jsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
+  const field = (object: string, key: string) =>
+    textAt(review, ['status', 'user', 'extra', `authentication.kubernetes.io/${object}-${key}`, '0']) ||
+    textAt(claims, ['kubernetes.io', object, key])
+  const pod = { Namespace, Name: field('pod', 'name'), UID: field('pod', 'uid'), Node: field('node', 'name') }
+  const isBounded = Object.values(pod).every(({ length }) => length <= MAX_NAME_CHARACTERS)
+  return pod.Name !== '' && pod.UID !== '' && isBounded ? pod : undefined
 }
 
 /** Builds the identity of a service account. @param serviceName - the account's name, or the name in its annotation */

@@ -29,7 +29,8 @@ export interface LoginTokenDependencies {
  *
  * @param meta - included in the token's description; the Kubernetes integration uses the description to find a pod's
  *   tokens
- * @returns a global token if the method's TokenLocality is global, otherwise a local token
+ * @returns a global token if the method's TokenLocality is global, otherwise a local token. A token that is
+ *   bound to a pod is always local, because only this datacenter's catalog has the pod.
  * @throws HanseError LOGIN_INVALID
  */
 export function buildLoginToken(
@@ -44,7 +45,7 @@ export function buildLoginToken(
     AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
     SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
     Description: loginDescription(meta),
-    Local: method.TokenLocality !== 'global',
+    Local: method.TokenLocality !== 'global' || links.KubernetesPod !== undefined,
     AuthMethod: method.Name,
     CreateTime: timeText(wallMs),
     ExpirationTime: method.MaxTokenTTL === 0 ? null : timeText(wallMs + method.MaxTokenTTL / NS_PER_MS),

@@ -50,6 +50,7 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
       ...given,
       AccessorID: given.AccessorID || generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
       SecretID: given.SecretID || generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
+      KubernetesPod: null,
       CreateTime: createTime,
       ExpirationTime: expirationTime(given, wallMs, dependencies.bounds),
       ExpirationTTL: 0,
@@ -74,8 +75,9 @@ export function prepareChangedToken(
   }
   const refused = forbiddenChange(given, before)
   if (refused !== undefined) throw aclError('TOKEN_CHANGE_REFUSED', { text: refused })
-  const { SecretID, Local, AuthMethod, CreateTime, ExpirationTime } = before
-  return finalize({ ...given, SecretID, Local, AuthMethod, CreateTime, ExpirationTime, ExpirationTTL: 0 }, stored)
+  const { SecretID, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime } = before
+  const immutable = { SecretID, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime }
+  return finalize({ ...given, ...immutable, ExpirationTTL: 0 }, stored)
 }
 
 /**

@@ -6,23 +6,29 @@
  * server that has not seen the change yet.
  */
 import type { State, Watch } from '#state'
+import { podRegistrationsOf } from './acl/pod-permissions.ts'
 
 /**
  * Maximum number of a token's roles that become write preconditions; the same limit applies to the token's policies. A
  * change to a role or policy beyond this limit takes effect only once this server receives the change.
  */
 const MAX_LINKS = 32
+/** The same limit for the registrations of a token's pod. */
+const MAX_POD_REGISTRATIONS = 8
 
 /** The subset of `State` that an operation may use. */
 export type CallState = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
 
-/** Returns a watch on the token, its roles, and the policies linked to the token or to those roles. */
+/** Returns a watch on the token, its roles, the policies linked to either, and its pod's registrations. */
 export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string): Watch {
   return state.read((tx) => {
     const token = tx.aclTokens.get(accessor)
     const roles = (token?.Roles ?? []).slice(0, MAX_LINKS).map(({ ID }) => tx.aclRoles.get(ID))
     const policies = [token, ...roles].flatMap((holder) => holder?.Policies ?? [])
     for (const { ID } of policies.slice(0, MAX_LINKS)) tx.aclPolicies.get(ID)
+    const registrations = token === undefined ? [] : podRegistrationsOf(tx, token)
+    for (const { node, service } of registrations.slice(0, MAX_POD_REGISTRATIONS))
+      tx.services.get(node.Node, service.ID)
   }).watch
 }
 

@@ -33,6 +33,7 @@ import {
 import { type Clock, type Logger, messageOf, networkOf } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
+import { podPoliciesOf } from './acl/pod-permissions.ts'
 import { type AclPort, hasTokenReplication } from './acl-port.ts'
 import { aclPreconditionsOf } from './acl-preconditions.ts'
 import { endpointError } from './errors.ts'
@@ -393,8 +394,8 @@ function replicatesFromPrimary(tx: ReadTx): boolean {
 }
 
 /**
- * Collects a token's policies and roles from the supplied objects and the tables. `missing` is true if a linked policy
- * or role is found in neither place.
+ * Collects a token's policies and roles from the supplied objects and the tables, including the policies of its pod.
+ * `missing` is true if a linked policy or role is found in neither place.
  */
 export function expandTokenLinks(
   tx: ReadTx,
@@ -411,5 +412,5 @@ export function expandTokenLinks(
     policy: (id) => found(withPolicies.find(({ ID }) => ID === id) ?? tx.aclPolicies.get(id) ?? builtinPolicyById(id)),
     role: (id) => found(withRoles.find(({ ID }) => ID === id) ?? tx.aclRoles.get(id)),
   })
-  return { policies, roles, missing }
+  return { policies: [...policies, ...podPoliciesOf(tx, token)], roles, missing }
 }

@@ -13,3 +13,7 @@ export const POD_UID_META = 'pod-uid'
 export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
 /** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
+/** The `managed-by` meta value of the registrations that the controller writes for pods. */
+export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
+/** The catalog node of a pod is named after its Kubernetes node, with this suffix. */
+export const POD_NODE_SUFFIX = '-virtual'

@@ -51,6 +51,8 @@ export interface ServicesReader {
   ofKind(kind: string): readonly ServiceInstance[]
   /** Proxies whose destination is `name`, and Connect-native instances of the service `name`. */
   connectFor(name: string): readonly ServiceInstance[]
+  /** The instances whose meta has this Kubernetes pod UID. Changes to their nodes do not fire watches. */
+  ofPod(uid: string): readonly ServiceInstance[]
   all(): readonly ServiceInstance[]
   /**
    * All instances without their nodes. This is faster than all(), where looking up the nodes takes most of the time in
@@ -208,6 +210,7 @@ function servicesReads(source: ReadSource): ServicesReader {
     named: (name) => list('name', foldCase(name)),
     ofKind: (kind) => list('kind', kind),
     connectFor: (name) => list('connect', foldCase(name)),
+    ofPod: (uid) => list('pod', uid),
     all() {
       const tables = source.tables()
       source.see(tables.services.allTopic())

@@ -59,6 +59,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },
+    pod: { of: ({ Meta }) => (Meta?.['pod-uid'] ? [Meta['pod-uid']] : []) },
     // This secondary index lists all mesh instances under a single value. The index shares the table's tombstone slot,
     // which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },

@@ -22,6 +22,7 @@ import {
   struct,
   time,
   uint,
+  wireOmitEmpty,
   withJson,
 } from '../schema/schema.ts'
 import { raftIndex, waitNs } from './common.ts'
@@ -88,6 +89,15 @@ const identityLinks = {
   TemplatedPolicies: jsonOmitEmpty(list(ACLTemplatedPolicy)),
 }
 
+/** The pod that a ServiceAccount token was issued to. `Node` is empty before Kubernetes 1.30. */
+export const ACLKubernetesPod = struct('ACLKubernetesPod', {
+  Namespace: string,
+  Name: string,
+  UID: string,
+  Node: string,
+})
+export type ACLKubernetesPod = ReturnType<typeof ACLKubernetesPod.of>
+
 const tokenFields = {
   AccessorID: string,
   SecretID: string,
@@ -97,6 +107,8 @@ const tokenFields = {
   ...identityLinks,
   Local: bool,
   AuthMethod: jsonOmitEmpty(string),
+  /** Hanse extension: the pod whose services the token can act as. Only a login sets it. */
+  KubernetesPod: wireOmitEmpty(jsonOmitEmpty(pointer(ACLKubernetesPod))),
   ExpirationTime: jsonOmitEmpty(pointer(time)),
 }
 

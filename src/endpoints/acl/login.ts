@@ -14,11 +14,15 @@ import {
   bindIdentity,
   buildLoginToken,
   httpsTransport,
+  isAccountRule,
   isExpired,
+  isPodRule,
+  type LoginIdentity,
   matchingRules,
+  NAMESPACED_LOGIN_META,
 } from '#acl'
 import { type Clock, networkOf } from '#base'
-import { type ACLAuthMethod, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
+import { type ACLAuthMethod, type ACLBindingRule, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
 import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
@@ -47,6 +51,22 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
   return made
 }
 
+/**
+ * Returns the binding rules that apply to a pod with qualified service names.
+ *
+ * @throws HanseError LOGIN_REFUSED if the token could not be bound, so that the pod retries and does not keep a token
+ *   without permissions
+ */
+function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod }: LoginIdentity) {
+  if (pod === undefined) throw aclError('LOGIN_REFUSED', { method, reason: 'it was not issued to a pod' })
+  if (!rules.some(isPodRule)) {
+    const reason =
+      'the auth method has no binding rule for pods, which the controller creates if global.enableConsulNamespaces is true'
+    throw aclError('LOGIN_REFUSED', { method, reason })
+  }
+  return rules.filter((rule) => !isAccountRule(rule))
+}
+
 export const login = writeOperation({
   name: 'ACL.Login',
   args: ACLLoginRequest,
@@ -71,7 +91,9 @@ export const login = writeOperation({
       // The auth method may have been changed or deleted during the call to its provider.
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = aclLookupsForTokenWrite(tx, context)
-      const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
+      const all = tx.aclBindingRules.ofAuthMethod(method.Name)
+      const isNamespaced = Auth.Meta?.[NAMESPACED_LOGIN_META] === 'true'
+      const matching = matchingRules(isNamespaced ? namespacedRules(name, all, identity) : all, identity, shape)
       // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])

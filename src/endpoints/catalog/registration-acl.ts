@@ -6,12 +6,14 @@
  * - A proxy receives its destination's traffic, so it also requires write permission on the destination.
  * - A mesh gateway is advertised to every datacenter. `service:write` is enough only for the conventional gateway name,
  *   which no workload uses; any other name requires `mesh:write`.
+ * - A registration that grants permissions to a Kubernetes pod also requires `node:write`.
  * - A record that replaces another also requires write permission on the replaced record.
  */
 import { manageAll } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
 import type { ReadTx } from '#state'
+import { grantsPodPermissions, hasPodBindings } from '../acl/pod-permissions.ts'
 import type { AclPermissions } from '../permissions.ts'
 
 /** The default service name of mesh gateways. */
@@ -21,7 +23,8 @@ export const SERF_HEALTH = 'serfHealth'
 /** IDs of the checks that are always node checks, even if their registration names a service. */
 const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
 
-type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>
+type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'> &
+  Partial<Pick<NodeService, 'Meta'>>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
 /** The node or service whose status and check output an alias check mirrors. */
 export interface AliasTarget {
@@ -36,6 +39,8 @@ export interface NodeRecords {
   readonly node: string
   services(id: string): readonly ServiceRecord[]
   checks(id: string): readonly CheckRecord[]
+  /** Whether any token can be bound to a pod. True if absent. */
+  hasPodBindings?(): boolean
 }
 
 /** The services and checks to register on a node, with their IDs filled in. */
@@ -52,6 +57,7 @@ export function catalogRecordsOf(tx: ReadTx, node: string): NodeRecords {
     node: tx.nodes.get(node)?.Node ?? node,
     services: (id) => known(tx.services.get(node, id)),
     checks: (id) => known(tx.checks.get(node, id)),
+    hasPodBindings: () => hasPodBindings(tx),
   }
 }
 
@@ -83,6 +89,9 @@ function authorizeServices(permissions: AclPermissions, { services, held: existi
       permissions.need(permissions.allows.meshWrite(), 'mesh:write')
     }
     for (const { Service } of existing.services(service.ID)) requireServiceWrite(permissions, Service)
+    if (grantsPodPermissions(existing.node, service.Meta) && !permissions.allows.nodeWrite(existing.node)) {
+      permissions.need(existing.hasPodBindings?.() === false, 'node:write', existing.node)
+    }
   }
 }
 

@@ -108,3 +108,21 @@ test('an ingress gateway may write only its own service, a terminating gateway a
   const applications = here.rules.find(({ BindType }) => BindType === 'service')
   assert.match(applications?.Selector ?? '', / and serviceaccount\.name != "edge" and serviceaccount\.name != "exit"$/)
 })
+
+test('with qualified names, pods are bound by a rule of their own, and account names only during a migration', () => {
+  const rulesOf = (
+    qualifiedNames: boolean,
+    nameMigration: string,
+    bindingRuleSelector = 'serviceaccount.name!=default',
+  ) => {
+    const injection = { ...primary.injection, qualifiedNames, nameMigration }
+    const { here } = desiredAcl({ ...secondary, injection, acls: { ...primary.acls, bindingRuleSelector } })
+    const rules = here.rules.filter(({ AuthMethod }) => AuthMethod === 'consul-k8s-auth-method')
+    const types = (some: typeof here.rules = []) => some.map(({ BindType }) => BindType)
+    return { types: [types(rules), types(here.obsoleteRules)], selector: rules.at(-1)?.Selector }
+  }
+  assert.deepEqual(rulesOf(false, '').types, [['service'], ['policy']])
+  for (const step of ['prepare', 'switch']) assert.deepEqual(rulesOf(true, step).types, [['service', 'policy'], []])
+  assert.deepEqual(rulesOf(true, ''), { types: [['policy'], ['service']], selector: '' })
+  assert.equal(rulesOf(true, '', 'serviceaccount.namespace!=guests').selector, 'serviceaccount.namespace!=guests')
+})

@@ -5,6 +5,7 @@
  * names of objects that are stored in the primary. The controller recognizes the objects that it owns by their
  * description. Names are not enough for that, because some are derived from Gateway names, which users choose.
  */
+import { ACCOUNT_BIND_NAME, POD_POLICY_NAME } from '#acl'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
 import { type ControllerSettings, type EdgeGateway, isSecondary } from './settings.ts'
@@ -44,7 +45,7 @@ export interface BindingRuleObject {
   readonly AuthMethod: string
   readonly Description: string
   readonly Selector: string
-  readonly BindType: 'role' | 'service'
+  readonly BindType: 'role' | 'service' | 'policy'
   readonly BindName: string
 }
 
@@ -52,6 +53,8 @@ export interface BindingRuleObject {
 export interface AclObjects {
   readonly methods: readonly AuthMethodObject[]
   readonly rules: readonly BindingRuleObject[]
+  /** Binding rules that the controller writes with other settings, and deletes with the current ones. */
+  readonly obsoleteRules?: readonly BindingRuleObject[]
 }
 
 /** All ACL objects that a datacenter on Kubernetes needs. */
@@ -193,10 +196,31 @@ export function applicationBindingRule({ acls, gateways }: ControllerSettings): 
     Description: 'Kubernetes binding rule',
     Selector: applicationSelector(acls.bindingRuleSelector, listed),
     BindType: 'service',
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: the server interpolates it at login
-    BindName: '${serviceaccount.name}',
+    BindName: ACCOUNT_BIND_NAME,
   }
 }
+
+/** The chart's default for `connectInject.aclBindingRuleSelector`. */
+const DEFAULT_SELECTOR = 'serviceaccount.name!=default'
+
+/**
+ * The binding rule that lets a pod act as the services that the controller has registered for it. The chart's default
+ * selector only keeps the pods of all namespaces from sharing a service named `default`, so it does not apply here.
+ */
+export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSettings): BindingRuleObject {
+  const selector = bindingRuleSelector.trim()
+  return {
+    AuthMethod: APPLICATION_AUTH_METHOD,
+    Description: 'Kubernetes pod binding rule',
+    Selector: selector === DEFAULT_SELECTOR ? '' : selector,
+    BindType: 'policy',
+    BindName: POD_POLICY_NAME,
+  }
+}
+
+/** Whether a ServiceAccount can act as the service of the same name: with flat names, and during a migration. */
+export const bindsAccountNames = ({ injection }: ControllerSettings): boolean =>
+  !injection.qualifiedNames || injection.nameMigration !== ''
 
 /** @param linked - the services currently linked to terminating gateways */
 export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
@@ -207,9 +231,14 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
   )
   const linkedTo = new Map(Object.entries(linked))
   const components = [...everywhere, ...gateways.map((each) => gatewayAcl(settings, each, linkedTo.get(each.name)))]
+  const forPods = [
+    { rule: applicationBindingRule(settings), isWanted: bindsAccountNames(settings) },
+    { rule: podBindingRule(settings), isWanted: settings.injection.qualifiedNames },
+  ]
   const here: AclObjects = {
     methods: [componentMethod(COMPONENT_AUTH_METHOD, 'local', LOCAL_API), applicationMethod()],
-    rules: [...components.map(({ rule }) => rule), applicationBindingRule(settings)],
+    rules: [...components, ...forPods.filter(({ isWanted }) => isWanted)].map(({ rule }) => rule),
+    obsoleteRules: forPods.filter(({ isWanted }) => !isWanted).map(({ rule }) => rule),
   }
   const method = globalAuthMethodName(settings)
   const needsPrimary = secondary && federation.k8sAuthMethodHost !== ''

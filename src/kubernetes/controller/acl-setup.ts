@@ -146,8 +146,8 @@ export async function reconcileRoles(
 }
 
 /** Rewrites the binding rules to use the actual names of the controller's roles. */
-export const withActualRoleNames = (roles: RoleNames, { methods, rules }: AclObjects): AclObjects => ({
-  methods,
+export const withActualRoleNames = (roles: RoleNames, { rules, ...others }: AclObjects): AclObjects => ({
+  ...others,
   rules: rules.map((rule) => ({ ...rule, BindName: roles.get(rule.BindName) ?? rule.BindName })),
 })
 
@@ -205,7 +205,7 @@ async function deleteGatewayAcl(
  */
 export async function reconcileAuthMethods(
   client: HttpClient,
-  { methods, rules }: AclObjects,
+  { methods, rules, obsoleteRules = [] }: AclObjects,
   reviewer: TokenReviewCredentials,
   datacenter = '',
 ): Promise<void> {
@@ -214,6 +214,10 @@ export async function reconcileAuthMethods(
   for (const { Name } of methods) {
     const stored = await client.get(BINDING_RULES, { query: { ...query, authmethod: Name } })
     for (const rule of rules) if (rule.AuthMethod === Name) await reconcileBindingRule(client, rule, stored, query)
+    for (const { ID, Description } of stored) {
+      const isObsolete = obsoleteRules.some((rule) => rule.AuthMethod === Name && rule.Description === Description)
+      if (isObsolete) await client.expect('DELETE', `/v1/acl/binding-rule/${ID}`, { query })
+    }
   }
 }
 

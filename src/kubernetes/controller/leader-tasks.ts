@@ -8,7 +8,8 @@ import type { InformerDependencies } from '../api/informer.ts'
 import type { ListQuery } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
 import { PODS, type Pod, SERVICES } from '../api/resources.ts'
-import { deleteOrphanedTokens } from '../injection/pod-tokens.ts'
+import { deleteFlatNameTokens, deleteOrphanedTokens, podExists } from '../injection/pod-tokens.ts'
+import { APPLICATION_AUTH_METHOD, bindsAccountNames } from './acl-objects.ts'
 import { reportTaskEvent } from './events.ts'
 import { Latch } from './latch.ts'
 import { Reconciler, type ReconcileTask } from './reconciler.ts'
@@ -112,7 +113,9 @@ export class LeaderTasks {
     const pods = async () => (await api.list<Pod>(PODS, namespace, query)).items
     this.start(`orphaned tokens of ${owners}`, TOKEN_CLEANUP_INTERVAL_MS, async () => {
       await this.localAclReady.promise
-      await deleteOrphanedTokens(this.management(), method, pods, clock)
+      await deleteOrphanedTokens(this.management(), method, pods, clock, (pod) => podExists(api, pod, namespace))
+      if (method !== APPLICATION_AUTH_METHOD || bindsAccountNames(this.settings)) return
+      await deleteFlatNameTokens(this.management(), method)
     })
   }
 }

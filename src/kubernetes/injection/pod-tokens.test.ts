@@ -9,6 +9,7 @@ import { HttpClient } from '#client'
 import { deleteOrphanedTokens } from './pod-tokens.ts'
 
 const OLD = '2026-01-01T00:00:00Z'
+const GONE_POD = { Namespace: 'shop', Name: 'old', UID: '2' }
 const login = (meta: object) => `token created via login: ${JSON.stringify(meta)}`
 
 /**
@@ -18,7 +19,7 @@ const login = (meta: object) => `token created via login: ${JSON.stringify(meta)
  */
 async function servers(
   t: TestContext,
-  tokens: readonly { readonly AccessorID: string; readonly Description: string }[],
+  tokens: readonly { readonly AccessorID: string; readonly Description: string; readonly KubernetesPod?: object }[],
 ) {
   const deleted: string[] = []
   const server = createServer((request, response) => {
@@ -47,19 +48,33 @@ test('deleteOrphanedTokens() deletes the tokens of pods that are gone or were re
     { AccessorID: 'before', Description: login({ pod: 'shop/web', uid: '0' }) },
     { AccessorID: 'without-uid', Description: login({ pod: 'shop/web' }) },
     { AccessorID: 'gone', Description: login({ pod: 'shop/old', uid: '2' }) },
+    { AccessorID: 'unlabelled', Description: login({ pod: 'shop/debugged', uid: '3' }) },
+    { AccessorID: 'bound', Description: login({ pod: 'shop/web', uid: '1' }), KubernetesPod: GONE_POD },
     { AccessorID: 'of-a-person', Description: 'my token' },
     { AccessorID: 'of-a-component', Description: login({ component: 'controller' }) },
     { AccessorID: 'odd', Description: 'token created via login: {"pod"' },
   ])
   const pods = [{ metadata: { name: 'web', namespace: 'shop', uid: '1' } }]
-  await deleteOrphanedTokens(client, 'pods', async () => pods, new ManualClock(0, Date.parse(OLD) + 3_600_000))
-  assert.deepEqual(deleted, ['before', 'gone'])
+  await deleteOrphanedTokens(
+    client,
+    'pods',
+    async () => pods,
+    new ManualClock(0, Date.parse(OLD) + 3_600_000),
+    async ({ pod }) => pod === 'shop/debugged',
+  )
+  assert.deepEqual(deleted, ['before', 'gone', 'bound'])
 })
 
 test('deleteOrphanedTokens() keeps recent tokens, whose pod may not be known yet', async (t) => {
   const { client, deleted } = await servers(t, [
     { AccessorID: 'new', Description: login({ pod: 'shop/new', uid: '3' }) },
   ])
-  await deleteOrphanedTokens(client, 'pods', async () => [], new ManualClock(0, Date.parse(OLD) + 60_000))
+  await deleteOrphanedTokens(
+    client,
+    'pods',
+    async () => [],
+    new ManualClock(0, Date.parse(OLD) + 60_000),
+    async () => false,
+  )
   assert.deepEqual(deleted, [])
 })

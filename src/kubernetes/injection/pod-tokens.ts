@@ -1,31 +1,36 @@
 /**
- * Deletes the ACL tokens of deleted pods. Each injected pod logs in once, and cannot log out when it terminates.
+ * Deletes the ACL tokens of deleted pods, which cannot log out when they terminate, and the tokens that still have a
+ * flat service name after the migration to qualified names.
  */
 import { type Clock, messageOf } from '#base'
-import { type HttpClient, listOf, segment } from '#client'
-import { string, struct, time } from '#codec'
-import type { Pod } from '../api/resources.ts'
+import { BINDING_RULES, type HttpClient, listOf, segment } from '#client'
+import { ACLTokenListStub, string, struct } from '#codec'
+import { isNamespaceName, POD_UID_META } from '#mesh'
+import type { KubeApi } from '../api/kube-api.ts'
+import { PODS, type Pod } from '../api/resources.ts'
 
 /** Tokens newer than this are skipped, since their pods have just started. */
 const MIN_TOKEN_AGE_MS = 5 * 60_000
 /** Matches the description of a login token, which ends with the pod's login metadata as JSON. */
 const DESCRIPTION = /^token created via login: (\{.*\})$/s
+const POD_NAME = /^[a-z0-9][a-z0-9.-]{0,252}$/
 
 const tokensOf = (method: string) => ({
   path: `/v1/acl/tokens?authmethod=${segment(method)}`,
-  kind: listOf(struct('PodToken', { AccessorID: string, Description: string, CreateTime: time })),
+  kind: listOf(ACLTokenListStub),
 })
 
-/** The metadata that a pod sends at login. */
-interface PodLogin {
+/** The pod that logged in. */
+export interface PodLogin {
   /** The pod, as `namespace/name`. */
   readonly pod: string
   readonly uid?: string
 }
 
-/** The pod that a token was issued to, if known. */
-function podOf(description: string): PodLogin | undefined {
-  const [, text] = DESCRIPTION.exec(description) ?? []
+/** The pod that a token was issued to, if known: the pod that Kubernetes named, or else the one that the login named. */
+function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): PodLogin | undefined {
+  if (bound !== null) return { pod: `${bound.Namespace}/${bound.Name}`, uid: bound.UID }
+  const [, text] = DESCRIPTION.exec(Description) ?? []
   if (text === undefined) return undefined
   try {
     const meta: { readonly pod?: unknown; readonly uid?: unknown } = JSON.parse(text)
@@ -37,33 +42,105 @@ function podOf(description: string): PodLogin | undefined {
 }
 
 /**
+ * Asks the API server whether a pod exists, whatever its labels are.
+ *
+ * @param only - the only namespace whose pods count; by default all do
+ * @throws KUBE_STATUS, KUBE_UNREACHABLE
+ */
+export async function podExists(api: KubeApi, { pod, uid }: PodLogin, only?: string): Promise<boolean> {
+  const [namespace = '', name = ''] = pod.split('/')
+  // Anyone who can log in chooses these names.
+  if (!isNamespaceName(namespace) || !POD_NAME.test(name) || (only ?? namespace) !== namespace) return false
+  const { items } = await api.list<Pod>(PODS, namespace, { fieldSelector: `metadata.name=${name}` })
+  return items.some(({ metadata }) => metadata.name === name && (uid === undefined || uid === metadata.uid))
+}
+
+/**
  * Deletes the tokens whose pods no longer exist.
  *
  * @param method - the auth method that the pods log in with
- * @param pods - lists all pods that use the method. It is called after the tokens are read, so that a new pod is not
+ * @param pods - lists the pods that use the method. It is called after the tokens are read, so that a new pod is not
  *   mistaken for a deleted one.
- * @throws the errors of the servers and of pods()
+ * @param exists - checks each pod that the list lacks, because a running pod can lose the label that selects it
+ * @throws the errors of the servers, of pods() and of exists()
  */
 export async function deleteOrphanedTokens(
   client: HttpClient,
   method: string,
   pods: () => Promise<readonly Pod[]>,
   clock: Clock,
+  exists: (login: PodLogin) => Promise<boolean>,
 ): Promise<void> {
-  const tokens = (await client.get(tokensOf(method))).flatMap(({ AccessorID, Description, CreateTime }) => {
-    const login = podOf(Description)
-    const isYoung = clock.wallMs() - Date.parse(CreateTime) < MIN_TOKEN_AGE_MS
-    return login === undefined || isYoung ? [] : [{ AccessorID, login }]
+  const tokens = (await client.get(tokensOf(method))).flatMap((token) => {
+    const login = podOf(token)
+    const isYoung = clock.wallMs() - Date.parse(token.CreateTime) < MIN_TOKEN_AGE_MS
+    return login === undefined || isYoung ? [] : [{ AccessorID: token.AccessorID, login }]
   })
   if (tokens.length === 0) return
   const uids = new Map((await pods()).map(({ metadata }) => [`${metadata.namespace}/${metadata.name}`, metadata.uid]))
+  await deleteTokens(client, tokens, async ({ login }) => {
+    const isListed = uids.has(login.pod) && (login.uid === undefined || login.uid === uids.get(login.pod))
+    return !isListed && !(await exists(login))
+  })
+}
+
+/**
+ * Deletes the tokens that got a service identity from the binding rule for flat names, which no longer exists. A flat
+ * name now belongs to the `default` namespace. A token is kept if one of the user's binding rules could have granted
+ * the identity, or for as long as the controller registers the token's pod under that name.
+ *
+ * @throws the errors of the servers
+ */
+export async function deleteFlatNameTokens(client: HttpClient, method: string): Promise<void> {
+  const tokens = (await client.get(tokensOf(method))).filter(({ ServiceIdentities }) => ServiceIdentities?.length)
+  if (tokens.length === 0) return
+  const rules = await client.get(BINDING_RULES, { query: { authmethod: method } })
+  const templates = rules.filter(({ BindType }) => BindType === 'service').map(({ BindName }) => BindName)
+  await deleteTokens(client, tokens, async (token) => {
+    for (const { ServiceName } of token.ServiceIdentities ?? []) {
+      if (templates.some((template) => canProduce(template, ServiceName))) continue
+      if (!(await isRegisteredAs(client, podOf(token), ServiceName))) return true
+    }
+    return false
+  })
+}
+
+/** Whether a bind name can yield this name for some values of its variables. */
+function canProduce(template: string, name: string): boolean {
+  const parts = template.toLowerCase().split(/\$\{[^}]*\}/)
+  if (parts.length === 1) return parts[0] === name
+  let end = 0
+  for (const part of parts) {
+    const start = name.indexOf(part, end)
+    if (start < 0) return false
+    end = start + part.length
+  }
+  return name.startsWith(parts[0] ?? '') && name.endsWith(parts.at(-1) ?? '')
+}
+
+async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, service: string): Promise<boolean> {
+  if (login?.uid === undefined || !/^[\w-]{1,64}$/.test(login.uid)) return false
+  const instances = {
+    path: `/v1/catalog/connect/${segment(service)}`,
+    kind: listOf(struct('Instance', { Node: string })),
+  }
+  const filter = `ServiceMeta["${POD_UID_META}"] == "${login.uid}"`
+  return (await client.get(instances, { query: { filter } })).length > 0
+}
+
+/** Deletes the tokens that meet a condition. A failure does not block the other tokens. @throws the first failure */
+async function deleteTokens<T extends { readonly AccessorID: string }>(
+  client: HttpClient,
+  tokens: readonly T[],
+  isObsolete: (token: T) => Promise<boolean>,
+): Promise<void> {
   const failures: string[] = []
-  for (const { AccessorID, login } of tokens) {
-    if (uids.has(login.pod) && (login.uid === undefined || login.uid === uids.get(login.pod))) continue
-    // A failed deletion must not block the others.
-    await client.expect('DELETE', `/v1/acl/token/${AccessorID}`).catch((error: unknown) => {
+  for (const token of tokens) {
+    try {
+      if (await isObsolete(token)) await client.expect('DELETE', `/v1/acl/token/${token.AccessorID}`)
+    } catch (error) {
       failures.push(messageOf(error))
-    })
+    }
   }
   if (failures[0] !== undefined) throw new Error(failures[0])
 }

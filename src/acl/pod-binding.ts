@@ -1,0 +1,46 @@
+/**
+ * Binds the token of a login to a Kubernetes pod. Such a token can act as the services that the controller has
+ * registered for the pod; the servers derive them from the catalog when they resolve the token.
+ */
+import { type ACLBindingRule, ACLPolicy } from '#codec'
+import { serviceIdentityPolicy } from './identities.ts'
+import { isIdentityName } from './names.ts'
+
+/**
+ * A binding rule of type `policy` with this name binds tokens to their pods. No such policy is stored. A server of an
+ * earlier release therefore ignores the rule, whereas a new bind type would make it fail every matching login.
+ */
+export const POD_POLICY_NAME = 'builtin/kubernetes-pod'
+
+/** The bind name of the rule that lets a ServiceAccount act as the service of the same name. */
+export const ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
+
+/**
+ * Login meta key with which a pod that has qualified service names renounces the service identity that is named like
+ * its ServiceAccount. That name belongs to the `default` namespace.
+ */
+export const NAMESPACED_LOGIN_META = 'hanse-namespaced'
+
+type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>
+
+/** Whether a binding rule binds tokens to their pods. */
+export const isPodRule = ({ BindType, BindName }: Binding): boolean =>
+  BindType === 'policy' && BindName === POD_POLICY_NAME
+
+/** Whether a binding rule grants the service identity that is named like the ServiceAccount. */
+export const isAccountRule = ({ BindType, BindName }: Binding): boolean =>
+  BindType === 'service' && BindName === ACCOUNT_BIND_NAME
+
+/** What every service identity may read. A pod needs it to wait for its registration. */
+const DISCOVERY_POLICY = ACLPolicy.of({
+  ID: POD_POLICY_NAME,
+  Name: POD_POLICY_NAME,
+  Description: 'synthetic policy of a token that is bound to a Kubernetes pod',
+  Rules: 'service_prefix "" {\n\tpolicy = "read"\n}\nnode_prefix "" {\n\tpolicy = "read"\n}',
+})
+
+/** Returns the policies of a pod that is registered as these services. A name must be safe to insert into rules. */
+export function podPolicies(services: Iterable<string>): readonly ACLPolicy[] {
+  const names = [...new Set(services)].filter(isIdentityName)
+  return [DISCOVERY_POLICY, ...names.map((ServiceName) => serviceIdentityPolicy({ ServiceName, Datacenters: null }))]
+}

@@ -1,0 +1,49 @@
+/**
+ * Derives the permissions of a pod-bound token from the catalog: the token can act as the services that the Kubernetes
+ * controller has registered for its pod.
+ *
+ * The catalog does not record who wrote a registration. Instead, a registration that grants permissions can only be
+ * written with `node:write` on its node (registration-acl.ts), and counts only on the pod's own node.
+ */
+import { isPodRule, podPolicies } from '#acl'
+import { foldCase } from '#base'
+import type { ACLPolicy, ACLToken, NodeService } from '#codec'
+import { POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META, splitQualifiedName } from '#mesh'
+import type { ReadTx, ServiceInstance } from '#state'
+
+/** Whether a registration on this node grants permissions to the pod that its meta names. */
+export function grantsPodPermissions(node: string, meta: NodeService['Meta'] | undefined): boolean {
+  return foldCase(node).endsWith(POD_NODE_SUFFIX) && meta?.['managed-by'] === POD_MANAGED_BY && !!meta[POD_UID_META]
+}
+
+/** Whether this datacenter has pod-bound tokens, or a binding rule that creates them. */
+export function hasPodBindings(tx: ReadTx): boolean {
+  return tx.aclBindingRules.all().some(isPodRule) || tx.aclTokens.all().some((token) => token.KubernetesPod !== null)
+}
+
+const serviceOf = ({ Kind, Service, Proxy: proxy }: NodeService): string =>
+  foldCase(Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service)
+
+/** Returns the registrations that a token's permissions derive from. The read watches only the token's pod. */
+export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: ACLToken): readonly ServiceInstance[] {
+  if (pod === null || !Local) return []
+  return tx.services.ofPod(pod.UID).filter(({ node, service }) => {
+    const name = serviceOf(service)
+    const { namespace, name: unqualified } = splitQualifiedName(name)
+    return (
+      grantsPodPermissions(node.Node, service.Meta) &&
+      // ServiceAccount tokens name the pod's node since Kubernetes 1.30.
+      (pod.Node === '' || foldCase(node.Node) === foldCase(`${pod.Node}${POD_NODE_SUFFIX}`)) &&
+      service.Meta?.['k8s-namespace'] === pod.Namespace &&
+      (service.Kind === '' || service.Kind === 'connect-proxy') &&
+      // A pod of any namespace has an unqualified name during a migration, but never a name of a third namespace.
+      (namespace === pod.Namespace || unqualified === name)
+    )
+  })
+}
+
+/** Returns the policies that a token has through its pod; none if it is not bound to a pod. */
+export function podPoliciesOf(tx: ReadTx, token: ACLToken): readonly ACLPolicy[] {
+  if (token.KubernetesPod === null) return []
+  return podPolicies(podRegistrationsOf(tx, token).map(({ service }) => serviceOf(service)))
+}
