@@ -80,6 +80,21 @@ export const cliError = errorTable({
     hint: ({ service }: { service: string }) =>
       `run the pod as ServiceAccount "${service}". If the pod has several services, create a Secret "${service}" of type kubernetes.io/service-account-token for that ServiceAccount`,
   },
+  POD_LOGIN_DENIED: {
+    status: 403,
+    message: ({ method }: { method: string }) =>
+      `No binding rule of the auth method "${method}" matches the pod's ServiceAccount`,
+    hint: ({ isNamespaced }: { method: string; isNamespaced?: boolean }) =>
+      isNamespaced
+        ? 'run the pod with a ServiceAccount that matches connectInject.aclBindingRuleSelector'
+        : 'set serviceAccountName to a ServiceAccount that is named like the service and matches connectInject.aclBindingRuleSelector, which excludes "default" unless you change it. With global.enableConsulNamespaces, a pod can use any ServiceAccount',
+  },
+  POD_NOT_AUTHORIZED: {
+    status: 403,
+    message: ({ service }: { service: string }) => `The pod's ACL token is not authorized for its service "${service}"`,
+    hint: () =>
+      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector, and that all servers have been upgraded",
+  },
   ENVOY_MISSING: {
     status: 400,
     message: ({ where, versions }: { where: string; versions: string }) =>

@@ -11,6 +11,16 @@ import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { OWN_TOKEN } from '#client'
+import { eventually } from '../../../test/support/eventually.ts'
+import {
+  ACCOUNT_RULE,
+  POD_METHOD,
+  POD_NODE,
+  POD_RULE,
+  sidecarOf,
+  type TestPod,
+  tokenReviewer,
+} from '../../../test/support/pod-logins.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { run } from '../program.ts'
 
@@ -133,4 +143,73 @@ test('pod-init succeeds without changes if the rules of an earlier run make the 
   // The rules would redirect a connection to the servers to this address.
   assert.equal(await prepare('127.0.0.1:15001'), 0)
   assert.equal(timesRedirected(), 1)
+})
+
+/** Starts a server with a Kubernetes auth method, and pod-init for one pod. */
+async function waitingPod(context: TestContext, pod: TestPod, rule: object, flags: readonly string[] = []) {
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
+  const { client, agent } = await (await testServers(context)).start('s1', { acl })
+  const put = (path: string, body: object) => client.expect('PUT', path, { body, token: MANAGEMENT })
+  const kubernetes = await tokenReviewer(context)
+  const createMethod = async () => {
+    await put('/v1/acl/auth-method', kubernetes.method)
+    await put('/v1/acl/binding-rule', rule)
+  }
+  await createMethod()
+  const folder = mkdtempSync(join(tmpdir(), 'pod-init-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'token'), kubernetes.issue(pod))
+  let log = ''
+  const [stdout, stderr] = [new PassThrough().resume(), new PassThrough().on('data', (data) => (log += data))]
+  const words = [
+    ...['k8s', 'pod-init', `-pod=${pod.namespace}/${pod.name}`, `-pod-uid=${pod.uid}`, '-node=n1', `-folder=${folder}`],
+    ...[`-http-addr=${agent.ports.http[0]}`, '-grpc-addr=127.0.0.1:8502', `-method=${POD_METHOD}`],
+    ...[`-bearer-token-file=${join(folder, 'token')}`, ...flags],
+  ]
+  const ended = run(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
+  return {
+    put,
+    says: (pattern: RegExp) => eventually(`pod-init logs ${pattern}`, async () => assert.match(log, pattern)),
+    async loseTokens() {
+      await client.expect('DELETE', `/v1/acl/auth-method/${POD_METHOD}`, { token: MANAGEMENT })
+      await createMethod()
+    },
+    /** Waits for pod-init to succeed, and returns the `node` of the only bootstrap file. */
+    async envoyNode() {
+      assert.equal(await ended, 0)
+      assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'token'])
+      const { id, cluster } = JSON.parse(readFileSync(join(folder, 'envoy-bootstrap.json'), 'utf8')).node
+      return { id, cluster }
+    },
+  }
+}
+
+const CART: TestPod = { namespace: 'shop', name: 'cart-1', uid: 'uid-1', account: 'cart' }
+
+test('a waiting pod follows a change of its service name, and logs in again if its token is lost', async (context) => {
+  const { put, says, loseTokens, envoyNode } = await waitingPod(context, CART, ACCOUNT_RULE)
+  await put('/v1/catalog/register', sidecarOf(CART, 'cart-v1'))
+  await says(/authorized for its service "cart-v1"/)
+  await loseTokens()
+  await put('/v1/catalog/deregister', { Node: POD_NODE, ServiceID: 'cart-1-cart-v1' })
+  await put('/v1/catalog/register', sidecarOf(CART, 'cart'))
+  assert.deepEqual(await envoyNode(), { id: 'cart-1-cart', cluster: 'cart' })
+})
+
+test('a pod that no binding rule matches says what to change', async (context) => {
+  const pod = { ...CART, account: 'default' }
+  const { put, says, envoyNode } = await waitingPod(context, pod, ACCOUNT_RULE)
+  await says(/No binding rule .* matches the pod's ServiceAccount: set serviceAccountName/)
+  await put('/v1/catalog/register', sidecarOf(pod, 'cart'))
+  await put('/v1/acl/binding-rule', { ...ACCOUNT_RULE, Selector: '', BindName: 'cart' })
+  assert.equal((await envoyNode()).cluster, 'cart')
+})
+
+test('a namespaced pod on the default ServiceAccount gets one Envoy, for its primary registration', async (context) => {
+  const pod = { ...CART, account: 'default' }
+  const { put, envoyNode } = await waitingPod(context, pod, POD_RULE, ['-namespaced'])
+  const Config = { additional_proxy_ids: ['a', 'z'] }
+  await put('/v1/catalog/register', sidecarOf(pod, 'shop_cart', { ID: 'm', Config }))
+  for (const ID of ['a', 'z']) await put('/v1/catalog/register', sidecarOf(pod, `shop_${ID}`, { ID }))
+  assert.deepEqual(await envoyNode(), { id: 'm', cluster: 'shop_cart' })
 })

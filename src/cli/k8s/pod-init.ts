@@ -9,8 +9,8 @@ import { existsSync, readdirSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
-import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
-import { int, map, string, struct } from '#codec'
+import { HttpClient, type HttpClientOptions } from '#client'
+import { splitQualifiedName } from '#mesh'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
@@ -18,6 +18,7 @@ import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
+import { type RegisteredProxy, waitForProxies } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
 
 /**
@@ -30,25 +31,6 @@ const FILE_MODE = 0o440
 /** Readiness and admin ports of the pod's first Envoy. Each further Envoy uses the next port. */
 const FIRST_READY_PORT = 20_600
 const FIRST_ADMIN_PORT = 19_000
-
-interface RegisteredProxy {
-  readonly ID: string
-  readonly Kind: string
-  readonly Address: string
-  readonly Port: number
-  readonly Proxy: { readonly DestinationServiceName: string }
-}
-const servicesOf = (node: string): ApiResource<{ readonly Services: readonly RegisteredProxy[] }> => ({
-  path: `/v1/catalog/node-services/${segment(node)}`,
-  kind: struct('NodeServices', {
-    Services: listOf(
-      struct('NodeService', {
-        ...{ ID: string, Kind: string, Address: string, Port: int, Meta: map(string) },
-        Proxy: struct('Proxy', { DestinationServiceName: string }),
-      }),
-    ),
-  }),
-})
 
 export const command: Command = {
   name: 'k8s pod-init',
@@ -64,6 +46,10 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     node: { kind: 'string', value: 'name', help: 'Kubernetes node that the pod runs on (required)' },
     gateway: { kind: 'bool', help: 'The pod is a gateway, registered under the pod’s name' },
     services: { kind: 'number', value: 'count', help: 'Number of services in the pod (default: 1)' },
+    namespaced: {
+      kind: 'bool',
+      help: 'The pod’s services have qualified names, so its token is bound to the pod and not to the ServiceAccount’s name',
+    },
     folder: { kind: 'string', value: 'folder', help: 'Directory for the Envoy bootstrap files (required)' },
     'http-addr': { kind: 'string', value: 'address', help: 'Address of the servers’ HTTP API (required)' },
     'grpc-addr': {
@@ -133,26 +119,17 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       context.print('The pod is already initialized')
       return 0
     }
-    const token = await retryUntilSuccess(context, () => logins.own())
+    // Retry, because a failed init container would fail a Job permanently. Retry all steps together, because the pod's
+    // service name can change and its token can be lost while it waits.
+    const { token, proxyId } = await retryUntilSuccess(context, () => writeBootstraps(context, http, logins, node))
     const client = new HttpClient(withToken(http, token))
     try {
-      const proxies = await retryUntilSuccess(context, () => waitForProxies(client, node, pod, context))
-      for (const [index, proxy] of proxies.entries()) {
-        const service = proxy.Proxy.DestinationServiceName
-        const proxyToken = flags.bool('gateway') ? token : await retryUntilSuccess(context, () => logins.of(service))
-        // Retry, because a failed init container would fail a Job permanently.
-        const bootstrap = await retryUntilSuccess(context, () =>
-          fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index }),
-        )
-        const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${service}`
-        write(join(folder, `${name}.json`), bootstrap)
-      }
       const redirector = flags.string('redirector')
       if (redirector !== undefined) {
         const at = formatHostPort(redirector, flags.number('redirector-port') ?? 0)
         await retryUntilSuccess(context, () => requestRedirection(at, pod, signal))
       } else if (flags.has('proxy-uid')) {
-        await redirectToProxy(context, new AgentApi(client, signal), proxies[0]?.ID ?? '', node)
+        await redirectToProxy(context, new AgentApi(client, signal), proxyId, node)
       }
     } finally {
       client.close()
@@ -171,6 +148,28 @@ function required({ flags }: CommandContext, name: string): string {
 /** Adds an ACL token to the HTTP client options. The token is empty when ACLs are disabled. */
 const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
   token === '' ? http : { ...http, token }
+
+/**
+ * Logs in, waits for the pod's registrations and writes the bootstrap file of each Envoy.
+ *
+ * @returns the ACL token of the pod's own ServiceAccount, and the ID of the first Envoy's proxy
+ */
+async function writeBootstraps(context: CommandContext, http: HttpClientOptions, logins: PodLogins, node: string) {
+  const { flags } = context
+  const token = await logins.own()
+  const { proxies, additional } = await waitForProxies(withToken(http, token), node, context)
+  // Envoy would start without the services that its token cannot act as.
+  for (const proxy of additional) await logins.of(proxy.Proxy.DestinationServiceName)
+  for (const [index, proxy] of proxies.entries()) {
+    const service = proxy.Proxy.DestinationServiceName
+    const proxyToken = flags.bool('gateway') ? token : await logins.of(service)
+    const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index })
+    const unqualified = flags.bool('namespaced') ? splitQualifiedName(service).name : service
+    const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${unqualified}`
+    write(join(required(context, 'folder'), `${name}.json`), bootstrap)
+  }
+  return { token, proxyId: proxies[0]?.ID ?? '' }
+}
 
 /**
  * Returns the Envoy bootstrap JSON for one proxy. `index` is the proxy's position in the pod, and is added to the admin
@@ -274,37 +273,10 @@ function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: str
   return new PodLogins({
     method: flags.string('method') ?? '',
     meta: { pod, ...(uid === undefined ? {} : { uid }) },
+    isNamespaced: flags.bool('namespaced'),
     file: flags.string('bearer-token-file') ?? '',
     fileByService: new Map(fileByService),
     client,
+    clock: systemClock,
   })
-}
-
-/**
- * Waits until the controller has registered all of the pod's proxies, and returns them in the order of the pod's
- * services.
- */
-async function waitForProxies(
-  client: HttpClient,
-  node: string,
-  pod: string,
-  { flags, signal }: CommandContext,
-): Promise<readonly RegisteredProxy[]> {
-  const [namespace = '', name = ''] = pod.split('/')
-  const uid = flags.string('pod-uid')
-  // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
-  const own = [
-    'Kind == "connect-proxy"',
-    `Meta["pod-name"] == "${name}"`,
-    `Meta["k8s-namespace"] == "${namespace}"`,
-    ...(uid === undefined ? [] : [`Meta["pod-uid"] == "${uid}"`]),
-  ]
-  const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
-  const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
-  for await (const { Services } of answers) {
-    // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
-    // containers expect their readiness and admin ports in the same order.
-    if (Services.length >= (flags.number('services') ?? 1)) return Services.toSorted((a, b) => a.Port - b.Port)
-  }
-  throw cliError('PROXY_UNKNOWN', { id: name, node })
 }

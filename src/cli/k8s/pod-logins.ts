@@ -1,11 +1,14 @@
 /**
  * Obtains the ACL tokens for a pod's Envoy proxies by logging in with ServiceAccount tokens.
  *
- * A login grants permissions for one service: the service with the same name as the ServiceAccount. Kubernetes mounts
- * the token of the pod's own ServiceAccount. Tokens for additional services come from Secrets that the user creates.
+ * With qualified names, one login covers all services that the controller registers for the pod. With flat names, a
+ * login covers the service with the same name as the ServiceAccount. Kubernetes mounts the token of the pod's own
+ * ServiceAccount. Tokens for additional services come from Secrets that the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { type ApiResource, HttpClient, type HttpClientOptions, LOGIN, listOf } from '#client'
+import { NAMESPACED_LOGIN_META } from '#acl'
+import { type Clock, messageOf } from '#base'
+import { type ApiResource, HttpClient, type HttpClientOptions, LOGIN, listOf, OWN_TOKEN } from '#client'
 import { bool, struct } from '#codec'
 import { cliError } from '../errors.ts'
 
@@ -14,12 +17,20 @@ const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
   kind: listOf(struct('Verdict', { Allow: bool })),
 }
 
+/**
+ * Minimum age of a token that is replaced because it lacks a permission. A token keeps the grants of its login, so only
+ * a new login picks up a corrected binding rule or ServiceAccount annotation.
+ */
+const REPLACE_AFTER_MS = 10_000
+
 /** The auth method and credentials for a pod's logins. */
 export interface PodLoginOptions {
   /** The auth method. Empty if ACLs are disabled, in which case no login happens. */
   readonly method: string
   /** Pod metadata that the servers store with each ACL token. */
   readonly meta: Readonly<Record<string, string>>
+  /** Whether the pod's services have qualified names. */
+  readonly isNamespaced: boolean
   /** Path of the token file for the ServiceAccount that the pod runs as. */
   readonly file: string
   /**
@@ -28,13 +39,14 @@ export interface PodLoginOptions {
    */
   readonly fileByService: ReadonlyMap<string, string>
   readonly client: HttpClientOptions
+  readonly clock: Clock
 }
 
-/** Logs in at most once per ServiceAccount token and caches the resulting ACL tokens. */
+/** Logs in with each ServiceAccount token file, and keeps the resulting ACL token for as long as it works. */
 export class PodLogins {
   readonly #options: PodLoginOptions
-  /** Maps each ServiceAccount token to the SecretID of the ACL token that its login returned. */
-  readonly #tokens = new Map<string, string>()
+  /** The ACL token from the login with each file. */
+  readonly #tokens = new Map<string, { readonly secret: string; readonly sinceMs: number }>()
 
   constructor(options: PodLoginOptions) {
     this.#options = options
@@ -45,35 +57,66 @@ export class PodLogins {
     return this.#login(this.#options.file)
   }
 
+  /** The meta of the pod's logins. */
+  get meta(): Readonly<Record<string, string>> {
+    const { meta, isNamespaced } = this.#options
+    return isNamespaced ? { ...meta, [NAMESPACED_LOGIN_META]: 'true' } : meta
+  }
+
+  /** Returns the ServiceAccount token file that the pod logs in with for a service. */
+  fileOf(service: string): string {
+    const { file, fileByService } = this.#options
+    const other = fileByService.get(service)
+    return other !== undefined && existsSync(other) ? other : file
+  }
+
   /**
-   * Returns an ACL token with `service:write` on the service, or '' if ACLs are disabled. @throws SERVICE_NOT_OF_POD if
-   * the pod has no such token yet
+   * Returns an ACL token with `service:write` on the service, or '' if ACLs are disabled.
+   *
+   * @throws SERVICE_NOT_OF_POD or POD_NOT_AUTHORIZED if the pod has no such token yet
    */
   async of(service: string): Promise<string> {
-    const { method, file, fileByService } = this.#options
+    const { method, isNamespaced } = this.#options
     if (method === '') return ''
-    const other = fileByService.get(service)
-    const token = await this.#login(other !== undefined && existsSync(other) ? other : file)
+    const file = this.fileOf(service)
+    const token = await this.#login(file)
     const body = [{ Resource: 'service', Segment: service, Access: 'write' }]
     const [verdict] = await this.#withClient(async (client) =>
       client.decode(AUTHORIZE, await client.expect('POST', AUTHORIZE.path, { body, token })),
     )
-    if (verdict?.Allow !== true) throw cliError('SERVICE_NOT_OF_POD', { service })
-    return token
+    if (verdict?.Allow === true) return token
+    await this.#logOutIfOld(file)
+    throw cliError(isNamespaced ? 'POD_NOT_AUTHORIZED' : 'SERVICE_NOT_OF_POD', { service })
   }
 
   async #login(file: string): Promise<string> {
-    const { method, meta } = this.#options
+    const { method, isNamespaced, clock } = this.#options
     if (method === '') return ''
-    const BearerToken = readFileSync(file, 'utf8').trim()
-    const known = this.#tokens.get(BearerToken)
-    if (known !== undefined) return known
-    const body = { AuthMethod: method, BearerToken, Meta: meta }
+    const known = this.#tokens.get(file)?.secret
+    if (known !== undefined && !(await this.#isLost(known))) return known
+    const body = { AuthMethod: method, BearerToken: readFileSync(file, 'utf8').trim(), Meta: this.meta }
     const { SecretID } = await this.#withClient(async (client) =>
       client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
-    )
-    this.#tokens.set(BearerToken, SecretID)
+    ).catch((error: unknown) => {
+      // The servers give a reason for every other refusal.
+      if (!messageOf(error).endsWith('403 (Permission denied)')) throw error
+      throw cliError('POD_LOGIN_DENIED', { method, isNamespaced })
+    })
+    this.#tokens.set(file, { secret: SecretID, sinceMs: clock.nowMs() })
     return SecretID
+  }
+
+  /** Whether the servers no longer know a token, because it was deleted or their data was replaced. */
+  async #isLost(token: string): Promise<boolean> {
+    const { status, body } = await this.#withClient((client) => client.request('GET', OWN_TOKEN.path, { token }))
+    return status === 403 && body.toString('utf8').includes('ACL not found')
+  }
+
+  async #logOutIfOld(file: string): Promise<void> {
+    const known = this.#tokens.get(file)
+    if (known === undefined || this.#options.clock.nowMs() - known.sinceMs < REPLACE_AFTER_MS) return
+    await this.#withClient((client) => client.expect('POST', '/v1/acl/logout', { token: known.secret }))
+    this.#tokens.delete(file)
   }
 
   async #withClient<T>(ask: (client: HttpClient) => Promise<T>): Promise<T> {

@@ -1,0 +1,89 @@
+/**
+ * Waits for the controller to register a pod's proxies, and selects those that get an Envoy.
+ */
+import { systemClock } from '#base'
+import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
+import { any, int, map, string, struct } from '#codec'
+import { ADDITIONAL_PROXIES_CONFIG, POD_UID_META } from '#mesh'
+import type { CommandContext } from '../command.ts'
+import { cliError } from '../errors.ts'
+
+/** How long a pod waits for its registration before it logs what it is waiting for. */
+const EXPLAIN_AFTER_MS = 5_000
+
+const RegisteredProxy = struct('NodeService', {
+  ...{ ID: string, Address: string, Port: int },
+  Proxy: struct('Proxy', { DestinationServiceName: string, Config: map(any) }),
+})
+export type RegisteredProxy = ReturnType<typeof RegisteredProxy.of>
+
+const servicesOf = (node: string): ApiResource<{ readonly Services: readonly RegisteredProxy[] }> => ({
+  path: `/v1/catalog/node-services/${segment(node)}`,
+  kind: struct('NodeServices', { Services: listOf(RegisteredProxy) }),
+})
+
+/** The proxy registrations of a pod. */
+export interface PodProxies {
+  /** One for each Envoy, in the order of the pod's sidecar containers. */
+  readonly proxies: readonly RegisteredProxy[]
+  /** The further registrations that the Envoy of a namespaced pod serves. */
+  readonly additional: readonly RegisteredProxy[]
+}
+
+/** Waits until the controller has registered all of the pod's proxies. @throws the client's errors */
+export async function waitForProxies(
+  http: HttpClientOptions,
+  node: string,
+  { flags, signal, warn }: CommandContext,
+): Promise<PodProxies> {
+  const [namespace = '', name = ''] = (flags.string('pod') ?? '').split('/')
+  const uid = flags.string('pod-uid')
+  // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
+  const own = [
+    'Kind == "connect-proxy"',
+    `Meta["pod-name"] == "${name}"`,
+    `Meta["k8s-namespace"] == "${namespace}"`,
+    ...(uid === undefined ? [] : [`Meta["${POD_UID_META}"] == "${uid}"`]),
+  ]
+  const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
+  const explanation = systemClock.after(EXPLAIN_AFTER_MS, () =>
+    warn(
+      `waiting: the controller has not registered the pod: look for the reason in the events of \`kubectl describe pod --namespace ${namespace} ${name}\` and in the controller's log`,
+    ),
+  )
+  const client = new HttpClient(http)
+  try {
+    const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
+    for await (const { Services } of answers) {
+      const found = select(Services, flags.number('services') ?? 1)
+      if (found !== undefined) return found
+    }
+  } finally {
+    explanation.cancel()
+    client.close()
+  }
+  throw cliError('PROXY_UNKNOWN', { id: name, node })
+}
+
+function additionalIdsOf({ Proxy: { Config } }: RegisteredProxy): readonly unknown[] {
+  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG]
+  return Array.isArray(ids) ? ids : []
+}
+
+/**
+ * Selects the primary registrations, which are those that no other registration lists as additional.
+ *
+ * @param count - the number of the pod's Envoys
+ * @returns undefined while the registrations are incomplete
+ */
+function select(all: readonly RegisteredProxy[], count: number): PodProxies | undefined {
+  const listed = new Set(all.flatMap(additionalIdsOf))
+  const additional = all.filter(({ ID }) => listed.has(ID))
+  // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
+  // containers expect their readiness and admin ports in the same order.
+  const proxies = all.filter(({ ID }) => !listed.has(ID)).toSorted((a, b) => a.Port - b.Port)
+  // Two primaries on one port mean that the controller is still changing the pod's registrations.
+  const hasSharedPort = new Set(proxies.map(({ Port }) => Port)).size < proxies.length
+  const isComplete = proxies.length >= count && additional.length === listed.size && !hasSharedPort
+  return isComplete ? { proxies, additional } : undefined
+}
