@@ -83,6 +83,7 @@ export {
 } from './proxy-config/build-mesh-gateway.ts'
 export { buildQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
+  type AdditionalInputs,
   buildSidecarConfig,
   type SidecarInputs,
   sidecarClusters,
@@ -102,9 +103,11 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './proxy-config/endpoints.ts'
 export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
+export * from './proxy-config/inbound-ports.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
+export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
 export { withDistinctServerNames } from './proxy-config/server-names.ts'
 export {

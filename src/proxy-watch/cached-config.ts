@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { meshError, type ProxyConfig, proxyConfigJson } from '#mesh'
-import type { ServiceInstance } from '#state'
+import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { IngressWatch } from './ingress-watch.ts'
@@ -43,7 +43,7 @@ export class CachedProxyConfig {
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
   #terminatingGateway: TerminatingGatewayWatch | undefined
-  #proxy: ServiceInstance | undefined
+  #proxy: AuthorizedProxy | undefined
   readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
   readonly #waiting = new Set<() => void>()
 
@@ -62,8 +62,8 @@ export class CachedProxyConfig {
    *
    * @throws RULESET_INCOMPLETE, CA_NOT_READY, or the error of a failed watch
    */
-  get(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
-    if (proxy.service !== this.#proxy?.service || proxy.node !== this.#proxy.node) this.#building.invalidate()
+  get(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
+    if (!this.#proxy || !isSameProxy(proxy, this.#proxy)) this.#building.invalidate()
     this.#proxy = proxy
     return this.#building.get(() => this.#build(proxy))
   }
@@ -89,11 +89,11 @@ export class CachedProxyConfig {
     for (const callback of this.#waiting) callback()
   }
 
-  async #build(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
+  async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
     return new ProxyConfigSnapshot(await this.#buildConfig(proxy))
   }
 
-  #buildConfig(proxy: ServiceInstance): Promise<ProxyConfig> {
+  #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {
     const { Kind, ID } = proxy.service
     if (Kind === 'connect-proxy') {
       this.#sidecar ??= new SidecarWatch(this.#factory)

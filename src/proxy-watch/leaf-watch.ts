@@ -31,8 +31,17 @@ export class LeafWatch {
    * @throws CA_NOT_READY until the CA is initialized
    */
   get(service: string): Promise<ProxyLeaf> {
+    return this.#watchOf(service).get()
+  }
+
+  /** Returns a service's leaf certificate, or undefined if it is not issued within `waitMs`. */
+  soon(service: string, waitMs: number): Promise<ProxyLeaf | undefined> {
+    return this.#watchOf(service).soon(waitMs)
+  }
+
+  #watchOf(service: string): QueryWatch<ProxyLeaf> {
     const { leafs } = this.#factory.dependencies
-    const part = this.#leafs.of(service, () =>
+    return this.#leafs.of(service, () =>
       this.#factory.follow('leaf', async (minIndex, signal) => {
         const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
         const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
@@ -40,7 +49,6 @@ export class LeafWatch {
         return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }
       }),
     )
-    return part.get()
   }
 
   /** Stops all watches. */

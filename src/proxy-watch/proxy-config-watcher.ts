@@ -2,14 +2,16 @@
  * Serves proxy configs: authorization, blocking queries and caching.
  *
  * A sidecar's config contains its service's private key. The token is checked against the same registration that the
- * config is built from, both before each build and before the config is returned. Configs stay cached for a while after
- * a request, because a proxy sends its next request as soon as it has a response.
+ * config is built from, both before each build and before the config is returned. The same applies to each additional
+ * registration. Configs stay cached for a while after a request, because a proxy sends its next request as soon as it
+ * has a response.
  */
 import { aborted, sleep, type Timer } from '#base'
 import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
-import { meshError, type ProxyConfig } from '#mesh'
+import { additionalProxyIds, meshError, type ProxyConfig } from '#mesh'
 import type { ServiceInstance, StateReadResult } from '#state'
+import { authorizedProxy, isSameProxy, type RegisteredProxy, withListedProxies } from './additional-proxies.ts'
 import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
@@ -121,15 +123,18 @@ export class ProxyConfigWatcher {
     for (;;) {
       const changed = Promise.withResolvers<void>()
       const onChange = () => changed.resolve()
-      const { value: proxy, watch } = this.#find(name)
-      const rights = await this.#authorize(proxy.service, token)
+      const { value: registered, watch } = this.#find(name)
+      const rights = await this.#authorizeCurrent(name, registered, token)
+      if (!rights) continue
+      const proxy = authorizedProxy(registered, rights)
       const entry = this.#acquire(name, token, rights.key)
       const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
         const snapshot = await entry.proxyConfig.get(proxy)
         // Check the token again: its permissions may have changed while the build waited for the certificate and the
         // upstreams.
-        await this.#authorize(proxy.service, token)
+        const rightsNow = await this.#authorizeCurrent(name, registered, token)
+        if (!rightsNow || !isSameProxy(proxy, authorizedProxy(registered, rightsNow))) continue
         ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
         yield snapshot
         if (signal.aborted) return
@@ -197,7 +202,7 @@ export class ProxyConfigWatcher {
   }
 
   /** @throws UNKNOWN_PROXY */
-  #find(name: ProxyName): StateReadResult<ServiceInstance> {
+  #find(name: ProxyName): StateReadResult<RegisteredProxy> {
     return this.#dependencies.state.read((tx) => {
       if ('meshGateway' in name) {
         const service = NodeService.of({ Kind: 'mesh-gateway', Service: name.meshGateway })
@@ -207,8 +212,31 @@ export class ProxyConfigWatcher {
       const node = tx.nodes.get(nodeName)
       const service = tx.services.get(nodeName, name.id)
       if (!node || !service) throw meshError('UNKNOWN_PROXY', { id: name.id, node: nodeName })
-      return { node, service }
+      return withListedProxies(tx, { node, service })
     })
+  }
+
+  /**
+   * Like #authorize(), but tolerates a registration that has changed since it was read. A pod's permissions follow the
+   * catalog, so one write can both give the proxy another service and withdraw the permission for the old one.
+   *
+   * @returns undefined if the registration must be read again
+   * @throws PERMISSION_DENIED, ACL_NOT_FOUND, UNKNOWN_PROXY
+   */
+  async #authorizeCurrent(
+    name: ProxyName,
+    { service }: ServiceInstance,
+    token: string,
+  ): Promise<AclPermissions | undefined> {
+    const isCurrent = () => 'meshGateway' in name || this.#find(name).value.service === service
+    try {
+      const rights = await this.#authorize(service, token)
+      // With newer permissions, an outdated list could drop a service that the sidecar still serves.
+      return additionalProxyIds(service) === undefined || isCurrent() ? rights : undefined
+    } catch (error) {
+      if (isCurrent()) throw error
+      return undefined
+    }
   }
 
   /**

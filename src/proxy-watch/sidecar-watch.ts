@@ -6,6 +6,7 @@
  * - telemetry collector: the registration, defaults; see upstream-watch.ts
  * - prepared query upstreams: their results; see prepared-query-watch.ts
  * - the application's health checks: the catalog, if the sidecar exposes them
+ * - additional registrations: see additional-watch.ts
  * - the config without clusters: all of the above except endpoints
  */
 import { IdentityMemo } from '#base'
@@ -22,7 +23,8 @@ import {
   type UpstreamContext,
   type UpstreamQuery,
 } from '#mesh'
-import type { ServiceInstance } from '#state'
+import type { AuthorizedProxy } from './additional-proxies.ts'
+import { AdditionalWatch, serviceProtocolOf } from './additional-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
 import { acquireSharedInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
@@ -46,6 +48,9 @@ export class SidecarWatch {
    */
   #checks: StateWatch<readonly HealthCheck[]> | undefined
   #collector: UpstreamWatch | undefined
+  /** Created lazily, for a sidecar that has additional registrations or ports with protocols. */
+  #additional: AdditionalWatch | undefined
+  #protocol: StateWatch<string> | undefined
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -55,9 +60,11 @@ export class SidecarWatch {
   /**
    * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
    */
-  async build({ node, service: proxy }: ServiceInstance): Promise<SidecarConfig> {
+  async build({ node, service: proxy, additional: listed, warnings }: AuthorizedProxy): Promise<SidecarConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
-    const shared = await this.#sharedInputs(proxy).get()
+    if (listed.length > 0) this.#additional ??= new AdditionalWatch(this.#factory)
+    const [shared, additional] = await Promise.all([this.#sharedInputs(proxy).get(), this.#additional?.get(listed)])
+    const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs: said, transparent } = shared
     const context = { datacenter, trustDomain: said.trustDomain, proxy, defaults: said.defaults }
     const checks = this.#checksOf(context, node.Node)
@@ -67,13 +74,20 @@ export class SidecarWatch {
     ])
     const upstreams = [...shared.upstreams, ...queries]
     const rules = this.#rules.get(
-      [said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
+      [
+        ...[said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
+        ...[serviceProtocol, ...(additional?.key ?? []), ...warnings],
+      ],
       () => {
         const roots = (said.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
         const made = sidecarConfigWithoutClusters({
           ...{ ...said, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
+          ...{ serviceProtocol, additional: additional?.inputs ?? [] },
         })
-        return { ...made, Unsupported: [...made.Unsupported, ...said.warnings, ...(this.#collector?.warnings ?? [])] }
+        return {
+          ...made,
+          Unsupported: [...made.Unsupported, ...said.warnings, ...warnings, ...(this.#collector?.warnings ?? [])],
+        }
       },
     )
     const Clusters = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
@@ -84,7 +98,15 @@ export class SidecarWatch {
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#shared?.use, this.#queries, this.#checks, this.#collector]) part?.end()
+    for (const part of [
+      this.#shared?.use,
+      this.#queries,
+      this.#checks,
+      this.#collector,
+      this.#additional,
+      this.#protocol,
+    ])
+      part?.end()
   }
 
   #sharedInputs(proxy: NodeService): SharedSidecarInputs {
@@ -94,6 +116,12 @@ export class SidecarWatch {
     this.#shared = { proxy, use }
     before?.use.end()
     return use.part
+  }
+
+  /** The protocol in service-defaults matters on its own only if it has to override the protocol of a port. */
+  #protocolOf(proxy: NodeService): string {
+    if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== '')) this.#protocol ??= this.#factory.table()
+    return this.#protocol?.get([proxy], (tx) => serviceProtocolOf(tx, proxy)) ?? ''
   }
 
   #checksOf(context: UpstreamContext, node: string): readonly HealthCheck[] {

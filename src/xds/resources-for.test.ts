@@ -220,16 +220,16 @@ test('a named port cannot be used to bypass required L7 filters', async () => {
   const lua = { Name: 'builtin/lua', Arguments }
   const chains = ({ resources }: Awaited<ReturnType<typeof told>>, name: string) =>
     Object.fromEntries(
-      (listenerOf(resources, name).filter_chains ?? []).map(({ filter_chain_match: match, filters = [] }) => [
-        match?.server_names?.[0]?.split('.port.')[0] ?? '',
+      (listenerOf(resources, name).filter_chains ?? []).map(({ name, filter_chain_match: match, filters = [] }) => [
+        name ?? match?.server_names?.[0]?.split('.port.')[0] ?? '',
         filters.map(
           (filter) => connectionManagerOf(filter)?.http_filters?.some((each) => each.name?.includes('lua')) ?? false,
         ),
       ]),
     )
   const optional = await told({ ports, extensions: [lua] })
-  const open = { '': [true], http: [true], '*': [false, false] }
-  assert.deepEqual(chains(optional, LISTENER), { ...open, admin: [false, false] })
+  const open = { 0: [true], closed: [false] }
+  assert.deepEqual(chains(optional, LISTENER), { ...open, local_app_admin: [false, false] })
   assert.match(JSON.stringify(optional.resources.clusters), /"local_app_admin".*9090/)
   assert.deepEqual(chains(await told({ ports, extensions: [{ ...lua, Required: true }] }), LISTENER), open)
   const text = ownListener({ http_filters: [ROUTER] })

@@ -5,8 +5,9 @@
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
 import { messageOf } from '#base'
-import type { ProxyConfig } from '#mesh'
+import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
+import { withFurtherGroups } from './further-groups.ts'
 import { jsonObject } from './resources/access-logs.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHybridKeyExchange } from './resources/key-exchange.ts'
@@ -33,9 +34,15 @@ export function fallbackResourcesFor(proxyConfig: ProxyConfig, context: RenderCo
     maxHeadersKb: maxHeadersKb(proxyConfig),
   }
   if (!('Extensions' in proxyConfig)) return customized(proxyConfig, settings, context)
-  const Extensions = proxyConfig.Extensions.filter(({ Required }) => Required)
-  return customized({ ...proxyConfig, Extensions }, settings, context)
+  const required = withRequiredOnly(proxyConfig)
+  if (required.Kind !== 'connect-proxy') return customized(required, settings, context)
+  return customized({ ...required, Additional: required.Additional.map(withRequiredOnly) }, settings, context)
 }
+
+const withRequiredOnly = <T extends Pick<SidecarConfig, 'Extensions'>>(config: T): T => ({
+  ...config,
+  Extensions: config.Extensions.filter(({ Required }) => Required),
+})
 
 function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources {
   const resources = renderResources(proxyConfig)
@@ -45,7 +52,8 @@ function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, contex
     return withExtensions(extendedGateway(proxyConfig), { ...resources, listeners }, context)
   }
   const { publicListener, ...overridden } = withEscapeHatches(proxyConfig, { ...resources, listeners }, context)
-  return withExtensions(extendedSidecar(proxyConfig, publicListener), overridden, context)
+  const extended = withExtensions(extendedSidecar(proxyConfig, publicListener), overridden, context)
+  return withFurtherGroups(proxyConfig, extended, settings, context)
 }
 
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'

@@ -11,8 +11,8 @@ import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { buildVirtualHostUpstream, type HostRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
-import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]

@@ -7,50 +7,35 @@ import {
   type AccessLogs,
   EnvoyExtension,
   type HealthCheck,
-  type Intention,
-  type JwtProvider,
   type Mesh,
-  type MsgpackValue,
-  type Node,
   type NodeService,
   type ServiceConfigResponse,
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
-import { namedPorts } from '../named-ports.ts'
-import { portSni } from '../names.ts'
 import { plainObject } from '../opaque-config.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
-import { inboundHttpOf } from './inbound-http.ts'
-import { intentionRules } from './intention-rules.ts'
+import { isPermissive, mergedConfig, type PublicListenerInputs, publicListener } from './public-listener.ts'
 import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
 import type {
-  LocalApp,
+  InboundService,
   MeshTlsParams,
   ProxyExtension,
   ProxyLeaf,
   PublicListener,
-  RateLimit,
   ResolvedCluster,
   SidecarConfig,
 } from './types.ts'
-import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
 
 /** Inputs to a sidecar's proxy config. */
-export interface SidecarInputs extends UpstreamContext {
-  readonly node: Node
+export interface SidecarInputs extends PublicListenerInputs {
   /** The result of buildUpstream() for each of upstreamQueries(), in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
-  /** The intentions that have the service as their destination. */
-  readonly intentions: readonly Intention[]
-  /** The JWT providers that the intentions reference. */
-  readonly jwtProviders?: readonly JwtProvider[]
-  /** The `mesh` config entry. */
-  readonly mesh?: Mesh | undefined
-  readonly defaultAllow: boolean
+  /** The additional registrations that the sidecar serves. */
+  readonly additional?: readonly AdditionalInputs[]
   readonly leaf: ProxyLeaf
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
@@ -61,7 +46,11 @@ export interface SidecarInputs extends UpstreamContext {
   readonly transparent?: TransparentInputs | undefined
 }
 
-type Config = Readonly<Record<string, MsgpackValue>>
+/** Inputs to the inbound side of an additional registration. */
+export type AdditionalInputs = Pick<
+  SidecarInputs,
+  'proxy' | 'defaults' | 'intentions' | 'jwtProviders' | 'serviceProtocol' | 'leaf'
+>
 
 /**
  * Builds a sidecar's frozen proxy config.
@@ -92,7 +81,7 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
   if (service === '') incomplete(proxy, 'the registration has no destination service')
-  const config: Config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
+  const Public = publicListener(inputs, inputs.transparent !== undefined)
   const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
   return frozen({
     Kind: 'connect-proxy',
@@ -106,10 +95,11 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     AccessLogs: accessLogsOf(inputs),
     Extensions: extensionsOf(inputs),
-    Public: publicListener(inputs, config),
+    Public,
+    Additional: additionalServices(inputs, Public),
     ExposedPaths: exposedPaths(inputs),
     ExposedChecks: exposedChecks(inputs),
-    Config: plainObject(config),
+    Config: plainObject(mergedConfig(inputs)),
     Transparent: transparentRules(inputs, inputs.transparent, meshOnly),
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
@@ -120,14 +110,6 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
 function incomplete(proxy: NodeService, what: string): never {
   throw meshError('RULESET_INCOMPLETE', { proxy: proxy.ID, what })
 }
-
-/**
- * Returns the bind address for a proxy registered without an address: the wildcard address in the same IP family as the
- * node's address.
- */
-export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
-const LOCAL_ADDRESS_DEFAULT = '127.0.0.1'
-const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
 
 /** Returns the access log settings from the registration, or else from the config entries. */
 export const accessLogsOf = ({
@@ -173,54 +155,22 @@ export function extensionsOf(
   }))
 }
 
-function publicListener(inputs: SidecarInputs, config: Config): PublicListener {
-  const { proxy } = inputs
-  const Address = configString(config, 'bind_address') || proxy.Address || wildcardAddress(inputs.node.Address)
-  const Port = configNumber(config, 'bind_port') || proxy.Port
-  return {
-    Name: `public_listener:${Address}:${Port}`,
-    Address,
-    Port,
-    Protocol: configString(config, 'protocol') || 'tcp',
-    LocalApp: localApp(proxy, config),
-    Ports: namedPorts(proxy).map(({ Name, Port: port }) => {
-      const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
-      return { Name, SNI: portSni(inputs.trustDomain, Name, called), Port: port }
-    }),
-    MaxInboundConnections: Math.max(0, configNumber(config, 'max_inbound_connections')),
-    RateLimits: rateLimits(inputs),
-    Permissive: inputs.transparent !== undefined && isPermissive(inputs),
-    DefaultAllow: inputs.defaultAllow,
-    Rules: intentionRules(inputs.trustDomain, inputs.intentions),
-    JwtProviders: inputs.jwtProviders ?? [],
-    ...inboundHttpOf(inputs.mesh),
-  }
+/** An additional registration is reached at the primary's listener, and shares its proxy mode. */
+function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: PublicListener): InboundService[] {
+  const { datacenter, trustDomain, node, mesh, defaultAllow, additional = [] } = inputs
+  const services = additional.map((own) => {
+    const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own }
+    return {
+      ProxyID: own.proxy.ID,
+      Service: own.proxy.Proxy.DestinationServiceName,
+      Leaf: own.leaf,
+      Extensions: extensionsOf(own),
+      Public: { ...publicListener(all, inputs.transparent !== undefined), Name, Address, Port, Shared: true },
+      Config: plainObject(mergedConfig(all)),
+    }
+  })
+  return services.sort((a, b) => (a.Service < b.Service ? -1 : 1))
 }
-
-/** Per-path limits come first, so that the instance-wide limit covers the remaining requests. */
-function rateLimits({ defaults }: SidecarInputs): RateLimit[] {
-  const { Routes, ...others } = defaults.RateLimits.InstanceLevel
-  const all = [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
-  return all.flatMap(({ RequestsPerSecond, RequestsMaxBurst, ...path }) =>
-    RequestsPerSecond > 0
-      ? [{ ...path, PerSecond: RequestsPerSecond, Burst: RequestsMaxBurst || RequestsPerSecond }]
-      : [],
-  )
-}
-
-function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
-  return {
-    Address: sidecar.LocalServiceAddress || LOCAL_ADDRESS_DEFAULT,
-    Port: sidecar.LocalServicePort,
-    SocketPath: sidecar.LocalServiceSocketPath,
-    ConnectTimeoutMs: configNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
-    RequestTimeoutMs: Math.max(0, configNumber(config, 'local_request_timeout_ms')),
-    IdleTimeoutMs: Math.max(0, configNumber(config, 'local_idle_timeout_ms')),
-  }
-}
-
-const isPermissive = ({ proxy, defaults }: UpstreamContext): boolean =>
-  (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
 /** Lists the configured settings that a proxy config cannot express. */
 function unsupported(inputs: SidecarInputs): string[] {

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import type { NodeService, ServiceAddress } from '#codec'
 import { withNormalizedKeys } from '../opaque-config.ts'
-import { wildcardAddress } from './build-sidecar.ts'
+import { wildcardAddress } from './public-listener.ts'
 import type { GatewayBind } from './types.ts'
 
 /** A gateway's opaque configuration, as JSON values. */

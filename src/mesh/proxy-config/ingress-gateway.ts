@@ -7,8 +7,8 @@ import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Nod
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
 import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
-import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Service = NonNullable<IngressListener['Services']>[number]

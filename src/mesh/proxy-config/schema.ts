@@ -142,6 +142,7 @@ const Rule: Struct<ruleset.IntentionRule> = struct('IntentionRule', {
 })
 const LocalApp: Struct<ruleset.LocalApp> = struct('LocalApp', {
   Address: string,
+  FallbackAddress: string,
   Port: number,
   SocketPath: string,
   ConnectTimeoutMs: number,
@@ -155,14 +156,23 @@ const RateLimit: Struct<ruleset.RateLimit> = struct('RateLimit', {
   PerSecond: number,
   Burst: number,
 })
-const NamedPort: Struct<ruleset.NamedPort> = struct('NamedPort', { Name: string, SNI: string, Port: number })
+const NamedPort: Struct<ruleset.NamedPort> = struct('NamedPort', {
+  Name: string,
+  SNI: string,
+  Port: number,
+  Protocol: string,
+  Untimed: bool,
+})
 const listener: Struct<ruleset.PublicListener> = struct('PublicListener', {
   Name: string,
   Address: string,
   Port: number,
   Protocol: string,
+  Untimed: bool,
   LocalApp,
   Ports: items(NamedPort),
+  Shared: bool,
+  Host: string,
   MaxInboundConnections: number,
   RateLimits: items(RateLimit),
   Permissive: bool,
@@ -223,6 +233,14 @@ const Leaf: Struct<ruleset.ProxyLeaf> = struct('RulesetLeaf', {
   PrivateKeyPEM: string,
   ValidBefore: string,
 })
+const InboundService: Struct<ruleset.InboundService> = struct('InboundService', {
+  ProxyID: string,
+  Service: string,
+  Leaf,
+  Extensions: items(Extension),
+  Public: PublicListener,
+  Config: entries(plainAny),
+})
 
 /** Schema of a sidecar's proxy config. */
 export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRuleset', {
@@ -238,6 +256,7 @@ export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRules
   AccessLogs,
   Extensions: items(Extension),
   Public: PublicListener,
+  Additional: items(InboundService),
   ExposedPaths: items(ExposedPath),
   ExposedChecks: items(ExposedCheck),
   Config: entries(plainAny),

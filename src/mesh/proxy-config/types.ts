@@ -32,6 +32,8 @@ export interface SidecarConfig {
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
   readonly Public: PublicListener
+  /** The services of the sidecar's additional registrations, sorted by name. They share the public listener. */
+  readonly Additional: readonly InboundService[]
   readonly ExposedPaths: readonly ExposedPath[]
   /**
    * The paths exposed for health checks. These paths are not listed in `ExposedPaths`, because a sidecar from an
@@ -50,6 +52,9 @@ export interface SidecarConfig {
   /** The clusters of all upstreams, deduplicated and sorted by name. */
   readonly Clusters: readonly ResolvedCluster[]
 }
+
+/** A service whose inbound traffic a sidecar serves. */
+export type InboundService = Pick<SidecarConfig, 'ProxyID' | 'Service' | 'Leaf' | 'Extensions' | 'Public' | 'Config'>
 
 /** A proxy's leaf certificate and private key, as PEM. */
 export interface ProxyLeaf {
@@ -83,8 +88,14 @@ export interface PublicListener {
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
+  /** Whether requests to the main port have no timeout unless one is configured. */
+  readonly Untimed: boolean
   readonly LocalApp: LocalApp
   readonly Ports: readonly NamedPort[]
+  /** Whether the listener may serve several services. It then refuses the SNI of any other service or pod. */
+  readonly Shared: boolean
+  /** The pod's host name, if the pod can be called individually. */
+  readonly Host: string
   readonly MaxInboundConnections: number
   /**
    * Request rate limits for this instance, across all downstream services. The first limit that matches a request
@@ -92,7 +103,7 @@ export interface PublicListener {
    */
   readonly RateLimits: readonly RateLimit[]
   /**
-   * Permissive mTLS: whether clients outside the mesh may connect to the application's own port, without TLS or
+   * Permissive mTLS: whether clients outside the mesh may connect to the application's own ports, without TLS or
    * intentions.
    */
   readonly Permissive: boolean
@@ -117,20 +128,22 @@ export interface RateLimit {
   readonly Burst: number
 }
 
-/**
- * A named port of the application. Ports other than the default are proxied at L4, so on those ports an intention with
- * L7 permissions counts as a deny.
- */
+/** A named port of the application. On an L4 port, an intention with L7 permissions counts as a deny. */
 export interface NamedPort {
   readonly Name: string
   /** The SNI that selects this port. */
   readonly SNI: string
   readonly Port: number
+  readonly Protocol: string
+  /** Whether requests have no timeout unless one is configured. */
+  readonly Untimed: boolean
 }
 
 /** The address and timeouts of the sidecar's local application. */
 export interface LocalApp {
   readonly Address: string
+  /** The address to try if the application refuses `Address`; empty for none. */
+  readonly FallbackAddress: string
   readonly Port: number
   /** The path of the application's Unix socket. If set, it is used instead of `Address` and `Port`. */
   readonly SocketPath: string

@@ -199,14 +199,15 @@ export class Inbound {
   #forwardRequests(call: InboundConnection, proxyConfig: SidecarConfig): void {
     const { clock, refused } = this.#dependencies
     const { Public } = proxyConfig
-    const normalized = (request: CallRequest) => normalizeRequest((this.#ruleset ?? proxyConfig).Public, request)
+    const current = () => this.#ruleset && configForServerName(this.#ruleset, call.serverName)
+    const normalized = (request: CallRequest) => normalizeRequest((current() ?? proxyConfig).Public, request)
     const context: RequestsContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
       // The application's address and timeouts may have changed since the client connected.
       destination: (sent) => {
         const { request, removedHeaders } = normalized(sent)
-        const { LocalApp } = (this.#ruleset ?? proxyConfig).Public
+        const { LocalApp } = (current() ?? proxyConfig).Public
         const { ConnectTimeoutMs: connectTimeoutMs, RequestTimeoutMs: timeoutMs } = LocalApp
         return appDestination(
           appAddress(LocalApp),
@@ -218,7 +219,8 @@ export class Inbound {
       denial: DENIAL,
       failure: APP_FAILURE,
       allows: (request) => {
-        if (this.#ruleset && authorizeRequest(this.#ruleset, call.caller, normalized(request).request)) return true
+        const rules = current()
+        if (rules && authorizeRequest(rules, call.caller, normalized(request).request)) return true
         // The query string may contain secrets.
         const [path] = request.target.split('?', 1)
         refused('permission', `"${call.caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)

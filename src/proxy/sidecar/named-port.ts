@@ -1,21 +1,26 @@
 /**
- * Selects a named port of the application by the SNI of the inbound connection.
+ * Selects a port of the application by the SNI of the inbound connection.
  */
-import { portSni, type SidecarConfig } from '#mesh'
+import { IdentityMemo } from '#base'
+import { inboundPorts, type SidecarConfig, sniRules } from '#mesh'
+
+const selections = new IdentityMemo<readonly { readonly sni: RegExp; readonly config: SidecarConfig | undefined }[]>()
 
 /**
- * Returns the proxy config that applies to connections with this SNI. The default port keeps the service's protocol;
- * other named ports are proxied at L4.
+ * Returns the proxy config that applies to connections with this SNI: its address and protocol are those of the
+ * selected port. The built-in sidecar does not serve additional registrations.
  *
- * @returns undefined if the service has no such port
+ * @returns undefined if the sidecar has no such service or port
  */
 export function configForServerName(proxyConfig: SidecarConfig, serverName: string): SidecarConfig | undefined {
-  const { Public, TrustDomain, Service: service, Datacenter: datacenter } = proxyConfig
-  const sni = serverName.toLowerCase()
-  if (!sni.endsWith(portSni(TrustDomain, '', { service, datacenter }).toLowerCase())) return proxyConfig
-  const port = Public.Ports.find(({ SNI }) => SNI.toLowerCase() === sni)
-  if (!port) return undefined
-  if (port.Port === Public.LocalApp.Port) return proxyConfig
-  const LocalApp = { ...Public.LocalApp, SocketPath: '', Port: port.Port }
-  return { ...proxyConfig, Public: { ...Public, Protocol: 'tcp', LocalApp } }
+  const rules = selections.get([proxyConfig], () =>
+    sniRules(proxyConfig, inboundPorts(proxyConfig)).map(({ pattern, port }) => {
+      const sni = new RegExp(`^(?:${pattern})$`, 'is')
+      if (!port || port.isMain) return { sni, config: port && proxyConfig }
+      const { Public } = proxyConfig
+      const LocalApp = { ...Public.LocalApp, SocketPath: '', Port: port.port }
+      return { sni, config: { ...proxyConfig, Public: { ...Public, Protocol: port.protocol, LocalApp } } }
+    }),
+  )
+  return rules.find(({ sni }) => sni.test(serverName))?.config
 }

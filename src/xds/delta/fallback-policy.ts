@@ -4,7 +4,7 @@
  */
 import { IdentityMemo } from '#base'
 import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
-import { directionOf } from '../extensions/apply.ts'
+import { directionOf } from '../extensions/direction.ts'
 import { allUpstreams, routeConfigName, routeConfigNames } from '../resources/outbound.ts'
 import type { FallbackPolicy } from './types.ts'
 

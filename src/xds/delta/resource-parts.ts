@@ -102,8 +102,8 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
   }
 }
 
-function chainLabel({ filter_chain_match: match, filters = [] }: FilterChain): string {
-  const name = match?.server_names?.[0] ?? filters.at(-1)?.typed_config?.['stat_prefix']
+function chainLabel({ name: own, filter_chain_match: match, filters = [] }: FilterChain): string {
+  const name = match?.server_names?.[0] ?? own ?? filters.at(-1)?.typed_config?.['stat_prefix']
   return `filter chain ${JSON.stringify(name ?? match ?? '')}`
 }
 

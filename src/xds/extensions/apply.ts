@@ -14,12 +14,13 @@ import {
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
+import { hasCustomListener, type InboundGroup, inboundGroups, portClusterName } from '../resources/inbound-groups.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
+import { directionOf, directionsOf } from './direction.ts'
 import { extAuthz } from './ext-authz.ts'
-import type { ClassifiedResource, Direction, ExtendedProxy, Extension } from './extension.ts'
+import type { ClassifiedResource, ExtendedProxy, Extension } from './extension.ts'
 import { lambda } from './lambda.ts'
 import { lua } from './lua.ts'
 import { otelAccessLogging } from './otel-access-logging.ts'
@@ -27,19 +28,51 @@ import { propertyOverride } from './property-override.ts'
 import { localRateLimit } from './rate-limit.ts'
 import { supportsWasm, wasm } from './wasm.ts'
 
-/** @param publicListener - the name of the inbound mTLS listener */
-export const extendedSidecar = (proxyConfig: SidecarConfig, publicListener: string): ExtendedProxy => ({
-  extensions: proxyConfig.Extensions,
-  upstreams: allUpstreams(proxyConfig),
-  clusters: proxyConfig.Clusters,
-  listeners: new Set([publicListener]),
-  inbound: new Set([
-    LOCAL_APP_CLUSTER,
-    ...exposedPathsAndChecks(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
-  ]),
-  protocol: proxyConfig.Public.Protocol,
-  supportsLambda: true,
-})
+/**
+ * A sidecar with its first group of ports.
+ *
+ * @param publicListener - the name of the inbound mTLS listener
+ */
+export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: string): ExtendedProxy {
+  const [group] = inboundGroups(proxyConfig)
+  // A required extension has nothing to protect on a listener that accepts nothing.
+  const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
+  return {
+    extensions: proxyConfig.Extensions.filter((each) => hasInbound || directionsOf(each).includes('outbound')),
+    upstreams: allUpstreams(proxyConfig),
+    clusters: proxyConfig.Clusters,
+    listeners: new Set([publicListener]),
+    inbound: new Set([
+      ...extendedClusters(group),
+      ...exposedPathsAndChecks(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
+    ]),
+    protocol: group.protocol,
+    supportsLambda: true,
+    clusterSuffix: clusterSuffixOf(group),
+  }
+}
+
+/** A further group of a sidecar's ports. Its extensions may call the sidecar's upstreams, but do not change them. */
+export function extendedGroup(proxyConfig: SidecarConfig, group: InboundGroup): ExtendedProxy {
+  const extensions = group.service.Extensions.filter((each) => directionsOf(each).includes('inbound'))
+  const upstreams = extensions.length === 0 ? [] : allUpstreams(proxyConfig)
+  return {
+    extensions,
+    upstreams: upstreams.map((each) => ({ ...each, Chain: { ...each.Chain, EnvoyExtensions: null } })),
+    clusters: [],
+    listeners: new Set([proxyConfig.Public.Name]),
+    inbound: new Set(extendedClusters(group)),
+    protocol: group.protocol,
+    supportsLambda: true,
+    clusterSuffix: clusterSuffixOf(group),
+  }
+}
+
+/** On a sidecar for a single service, extensions do not change the clusters of further L4 ports. */
+const extendedClusters = ({ service, ports }: InboundGroup): readonly string[] =>
+  ports.filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || service.Public.Shared).map(portClusterName)
+
+const clusterSuffixOf = ({ service }: InboundGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
 
 /** On a gateway, the listeners and routes for traffic from outside the mesh count as inbound. */
 export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtendedProxy => ({
@@ -180,15 +213,6 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
     default:
       return propertyOverride(read.arguments.Patches ?? [], context.messages)
   }
-}
-
-/**
- * Returns the direction (inbound or outbound) of the listeners that an extension targets. Makes a best effort if the
- * extension's arguments are invalid.
- */
-export function directionOf({ Arguments }: ProxyExtension, upstream: string): Direction {
-  const type = Arguments['ListenerType'] ?? Arguments['Listener']
-  return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
 }
 
 const CONSTRAINT = /^(>=|<=|>|<|=|!=|~>)?\s*v?(\d+(?:\.\d+)*)$/

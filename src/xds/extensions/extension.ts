@@ -8,8 +8,7 @@ import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKin
 import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
 import { http2Options } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
-
-export type Direction = 'inbound' | 'outbound'
+import type { Direction } from './direction.ts'
 
 /** The view of a proxy that extensions need. */
 export interface ExtendedProxy {
@@ -25,6 +24,8 @@ export interface ExtendedProxy {
   readonly protocol: string
   /** Whether upstreams can be AWS Lambda functions. */
   readonly supportsLambda: boolean
+  /** Keeps the clusters that extensions add apart from those of the proxy's other services. */
+  readonly clusterSuffix?: string
 }
 
 /** A resource with its direction and upstream. */
@@ -120,7 +121,7 @@ export interface TargetCluster {
  */
 export function resolveTargetCluster(
   { Service, URI, Timeout }: ExtensionTarget,
-  { upstreams }: ExtendedProxy,
+  { upstreams, clusterSuffix = '' }: ExtendedProxy,
   { local, protocol }: { readonly local: string; readonly protocol: 'http' | 'grpc' },
 ): TargetCluster {
   const timeout = seconds(millisecondsOf(Timeout) || TIMEOUT_MS)
@@ -133,14 +134,15 @@ export function resolveTargetCluster(
   const { hostname, port } = new URL(URI.includes('://') ? URI : `http://${URI}`)
   const Address = hostname === 'localhost' ? '127.0.0.1' : hostname.replace(/^\[|\]$/g, '')
   const address = addressOf({ Address, Port: Number(port) })
+  const name = local + clusterSuffix
   const cluster: Cluster = {
-    name: local,
+    name,
     type: 'STATIC',
     connect_timeout: timeout,
-    load_assignment: { cluster_name: local, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
     ...http2Options(protocol),
   }
-  return { cluster: local, timeout, clusters: [cluster] }
+  return { cluster: name, timeout, clusters: [cluster] }
 }
 
 /** Builds Envoy's GrpcService message for a target. */

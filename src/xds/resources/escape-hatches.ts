@@ -6,13 +6,14 @@
  * the override may have been more restrictive than the intentions.
  */
 import { messageOf } from '#base'
-import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
-import type { MessageName } from '../messages.ts'
+import { ANY_SNI, inboundPorts, isL7Protocol, type PublicListener, type SidecarConfig, sniRules } from '#mesh'
+import { type MessageName, typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { alpnProtocols, unservedPortChains } from './inbound.ts'
 import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
+import { selectsBySni } from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
-import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
+import type { Cluster, Filter, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
 import { connectionManagerOf, type Manager, withChains } from './listener-settings.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 import type { RenderContext } from './render-context.ts'
@@ -116,6 +117,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
       ...chain,
       transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
       filters: [
+        ...(selectsBySni(proxyConfig) ? [otherSniFilter(proxyConfig)] : []),
         networkRbacFilter(Public, hasL7Filter),
         ...filters.map((filter) => {
           const manager = connectionManagerOf(filter)
@@ -125,12 +127,28 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     }
   })
   // A custom listener does not serve named ports, so connections that select a named port are denied.
-  const closed = unservedPortChains(proxyConfig)
-  if (closed.length === 0 || own.filter_chain_matcher) return enforced
+  if (!selectsBySni(proxyConfig)) return enforced
+  const closed = own.filter_chain_matcher ? [] : unservedPortChains(proxyConfig)
   return {
     ...enforced,
     filter_chains: [...(enforced.filter_chains ?? []), ...closed],
     listener_filters: [...(enforced.listener_filters ?? []), TLS_INSPECTOR],
+  }
+}
+
+/** Denies every SNI that does not select the main port, including those that a wildcard server name cannot express. */
+function otherSniFilter(proxyConfig: SidecarConfig): Filter {
+  const main = inboundPorts(proxyConfig).flatMap((port) => (port.isMain ? [{ ...port, names: [] }] : []))
+  const permissions = sniRules(proxyConfig, main).flatMap(({ pattern, port }) => {
+    const named = { requested_server_name: { safe_regex: { regex: `(?i)${pattern}` } } }
+    return pattern === ANY_SNI ? [] : [port ? named : { not_rule: named }]
+  })
+  return {
+    name: 'envoy.filters.network.rbac',
+    typed_config: typed('envoy.extensions.filters.network.rbac.v3.RBAC', {
+      stat_prefix: 'main_port',
+      rules: { policies: { main_port: { permissions, principals: [{ any: true }] } } },
+    }),
   }
 }
 

@@ -29,9 +29,11 @@ const exposedCluster = (port: number) => `exposed_cluster_${port}`
 
 /**
  * Whether an exposed path can use the main application cluster. The path must be on the application's main port and use
- * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1.
+ * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1. On a shared listener, that cluster
+ * belongs to one of the services, which may leave the pod.
  */
-const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
+const usesLocalAppCluster = ({ LocalApp, Protocol, Shared }: PublicListener, path: ExposedPath): boolean =>
+  !Shared &&
   path.LocalPathPort === LocalApp.Port &&
   path.Protocol !== 'https' &&
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))

@@ -1,19 +1,28 @@
 /**
  * A sidecar's inbound resources: the public mTLS listener and the clusters for the local application.
  */
-import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
+import { type InboundPort, inboundServices, isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { exposedClusters } from './exposed-paths.ts'
 import { singleClusterRoutes, tcpProxy } from './http-manager.ts'
+import { hasQualifiedResources, inboundGroups, portClusterName } from './inbound-groups.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
+import {
+  acceptsPlaintext,
+  CLOSED_CHAIN,
+  chainName,
+  chainSelection,
+  permissiveChainName,
+  selectsBySni,
+} from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from './kinds.ts'
 import { atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
 import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
-import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_INSPECTOR } from './values.ts'
+import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2 } from './values.ts'
 
 const PUBLIC_LISTENER = 'public_listener'
 /**
@@ -23,40 +32,53 @@ const PUBLIC_LISTENER = 'public_listener'
 const CALLER_SPIFFE_ID_REGEX = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
-/** Builds the public listener, which accepts mTLS connections from the mesh. */
-export function publicListener(proxyConfig: SidecarConfig): Listener {
+/**
+ * Builds the public listener, which accepts mTLS connections from the mesh.
+ *
+ * @param ports - defaults to the first group of ports; further-groups.ts adds the others
+ */
+export function publicListener(proxyConfig: SidecarConfig, ports = inboundGroups(proxyConfig)[0].ports): Listener {
   const { Public, Config } = proxyConfig
-  const atOwnPort: FilterChain = {
-    filter_chain_match: { destination_port: Public.LocalApp.Port },
-    filters: [tcpProxy('permissive_public_listener', { cluster: LOCAL_APP_CLUSTER })],
-  }
-  const listener_filters = [
-    ...(Public.Permissive ? [ORIGINAL_DESTINATION] : []),
-    ...(Public.Ports.length > 0 ? [TLS_INSPECTOR] : []),
-  ]
   return {
     name: Public.Name,
     address: addressOf(Public),
-    filter_chains: [
-      defaultPortChain(proxyConfig),
-      ...namedPortChains(proxyConfig),
-      ...(Public.Permissive ? [atOwnPort] : []),
-    ],
-    ...(listener_filters.length > 0 ? { listener_filters } : {}),
+    ...(selectsBySni(proxyConfig) ? selectedChains(proxyConfig, ports) : mainPortChains(proxyConfig, ports[0])),
     traffic_direction: 'INBOUND',
     ...connectionBalance(Config['balance_inbound_connections']),
   }
 }
 
-/** The filter chain for connections that select no named port. */
-function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
-  const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
-  const callers = isL7Protocol(Public.Protocol)
+function mainPortChains(proxyConfig: SidecarConfig, main: InboundPort | undefined): Listener {
+  if (!main) return { filter_chains: [CLOSED_CHAIN] }
+  if (!acceptsPlaintext(main)) return { filter_chains: [meshChain(proxyConfig, main)] }
+  const atOwnPort = { filter_chain_match: { destination_port: main.port }, ...plaintextChain(main) }
+  return { filter_chains: [meshChain(proxyConfig, main), atOwnPort], listener_filters: [ORIGINAL_DESTINATION] }
+}
+
+const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[]): Listener => ({
+  filter_chains: [
+    ...ports.map((port) => ({ name: chainName(port), ...meshChain(proxyConfig, port) })),
+    ...ports.filter(acceptsPlaintext).map((port) => ({ name: permissiveChainName(port), ...plaintextChain(port) })),
+    CLOSED_CHAIN,
+  ],
+  ...chainSelection(proxyConfig, ports),
+})
+
+const plaintextChain = (port: InboundPort): FilterChain => ({
+  filters: [tcpProxy('permissive_public_listener', { cluster: portClusterName(port) })],
+})
+
+/** The filter chain for mTLS connections to one port. */
+function meshChain({ TLS, TrustDomain, AccessLogs, Config }: SidecarConfig, port: InboundPort): FilterChain {
+  const { Public, Service, Extensions } = port.service
+  const listener = { ...Public, Protocol: port.protocol, Untimed: port.isUntimed }
+  const callers = isL7Protocol(port.protocol)
     ? anyServiceSanMatchers(TrustDomain)
     : callerSanMatchers(Public, TrustDomain)
+  const namesCaller = isCallerRead({ Extensions, AccessLogs, Config })
   return {
-    filters: publicFilters(Public, Config, { namesCaller: isCallerRead(proxyConfig) }),
-    transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
+    filters: publicFilters(listener, port.service.Config, { cluster: portClusterName(port), namesCaller }),
+    transport_socket: downstreamTls(Service, alpnProtocols(listener), TLS.Incoming, callers),
   }
 }
 
@@ -65,31 +87,17 @@ function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
  * service's SPIFFE ID. If nothing reads them, the SPIFFE ID is not parsed, because parsing costs more than everything
  * else that a sidecar does per request.
  */
-const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolean =>
+const isCallerRead = ({
+  Extensions,
+  AccessLogs,
+  Config,
+}: Pick<SidecarConfig, 'Extensions' | 'AccessLogs' | 'Config'>): boolean =>
   Extensions.length > 0 ||
   [AccessLogs.JSONFormat, AccessLogs.TextFormat, Config['envoy_listener_tracing_json']].some((text) =>
     /metadata/i.test(String(text)),
   )
 
-/**
- * Filter chains for named ports. The default port gets the same L7 filters as the service. Other ports are proxied at
- * L4, so their connections are denied if a required extension must inspect HTTP requests.
- */
-function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
-  const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
-  const isGuarded = proxyConfig.Extensions.some(({ Required }) => Required)
-  const named = Public.Ports.flatMap(({ Name, SNI, Port }): FilterChain[] => {
-    const filter_chain_match = { server_names: [SNI.toLowerCase()] }
-    if (Port === Public.LocalApp.Port) return [{ filter_chain_match, ...defaultPortChain(proxyConfig) }]
-    if (isGuarded) return []
-    const filters = publicFilters({ ...Public, Protocol: 'tcp' }, Config, { cluster: namedPortClusterName(Name) })
-    const transport_socket = downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(Public, TrustDomain))
-    return [{ filter_chain_match, filters, transport_socket }]
-  })
-  return [...named, ...unservedPortChains(proxyConfig)]
-}
-
-/** A filter chain that denies connections to any named port that no other filter chain serves. */
+/** A filter chain that denies connections to any named port, for a custom listener. */
 export function unservedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
@@ -103,9 +111,6 @@ export function unservedPortChains({ Public, Service, TLS, TrustDomain }: Sideca
   ]
 }
 
-/** The cluster name for a named port. */
-export const namedPortClusterName = (name: string) => `${LOCAL_APP_CLUSTER}_${name}`
-
 /** The ALPN protocols that an L7 listener offers. */
 export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =>
   !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
@@ -113,9 +118,9 @@ export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =
 function publicFilters(
   listener: PublicListener,
   config: SidecarConfig['Config'],
-  { cluster = LOCAL_APP_CLUSTER, namesCaller = false },
+  { cluster, namesCaller }: { readonly cluster: string; readonly namesCaller: boolean },
 ): Filter[] {
-  const { Protocol, LocalApp, MaxInboundConnections, RateLimits } = listener
+  const { Protocol, LocalApp, MaxInboundConnections, RateLimits, Untimed } = listener
   const limit: Filter[] =
     MaxInboundConnections === 0
       ? []
@@ -130,14 +135,14 @@ function publicFilters(
         ]
   if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC_LISTENER, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
-  // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default.
-  const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
-  const isIdleTimed = LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
+  // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default, except on an untimed port.
+  const isTimed = Untimed || LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
+  const isIdleTimed = Untimed || LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
   const manager = inboundConnectionManager({
     statPrefix: PUBLIC_LISTENER,
     protocol: Protocol,
     routes: withRateLimits(
-      singleClusterRoutes(PUBLIC_LISTENER, PUBLIC_LISTENER, LOCAL_APP_CLUSTER, {
+      singleClusterRoutes(PUBLIC_LISTENER, PUBLIC_LISTENER, cluster, {
         ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
         ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
       }),
@@ -168,18 +173,24 @@ const callerToMetadata = (): HttpFilter => ({
   }),
 })
 
-/** Returns the clusters for the local application: its main port, its named ports, and the ports of exposed paths. */
+/** Returns the clusters for the first group of ports, for exposed paths, and for the JWKS endpoints of all services. */
 export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
-  const { Public } = proxyConfig
-  const { LocalApp, MaxInboundConnections, Protocol } = Public
-  const app = {
-    ...localCluster(LOCAL_APP_CLUSTER, LocalApp, Protocol),
-    ...(MaxInboundConnections === 0
-      ? {}
-      : { circuit_breakers: { thresholds: [{ max_connections: MaxInboundConnections }] } }),
-  }
-  const named = Public.Ports.filter(({ Port }) => Port !== LocalApp.Port).map(({ Name, Port }) =>
-    localCluster(namedPortClusterName(Name), atPort(LocalApp, Port), 'tcp'),
-  )
-  return [app, ...named, ...exposedClusters(proxyConfig), ...jwksClusters(Public)]
+  const providers = inboundServices(proxyConfig).flatMap(({ Public }) => Public.JwtProviders)
+  return [
+    ...portClusters(inboundGroups(proxyConfig)[0].ports),
+    ...exposedClusters(proxyConfig),
+    ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
+  ]
 }
+
+/** Returns one cluster per application port. */
+export const portClusters = (ports: readonly InboundPort[]): Cluster[] =>
+  ports.map((each) => {
+    const { service, port, protocol, isMain } = each
+    const { LocalApp, MaxInboundConnections: max_connections } = service.Public
+    const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || hasQualifiedResources(service))
+    return {
+      ...localCluster(portClusterName(each), isMain ? LocalApp : atPort(LocalApp, port), protocol),
+      ...(isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}),
+    }
+  })

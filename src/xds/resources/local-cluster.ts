@@ -14,11 +14,17 @@ export const atPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port
 
 /** Builds a static cluster for the application's address. */
 export function localCluster(name: string, app: LocalApp, protocol: string): Cluster {
+  const fallback = addressOf({ Address: app.FallbackAddress, Port: app.Port })
+  const endpoint = {
+    address: addressOf(app),
+    // Envoy tries the addresses in order, and moves on as soon as a connection is refused.
+    ...(app.FallbackAddress && app.SocketPath === '' ? { additional_addresses: [{ address: fallback }] } : {}),
+  }
   return {
     name,
     type: 'STATIC',
     connect_timeout: seconds(app.ConnectTimeoutMs),
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address: addressOf(app) } }] }] },
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
     ...http2Options(protocol),
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
-import type { ProxyConfig, SidecarConfig } from '#mesh'
+import { inboundServices, type ProxyConfig, type SidecarConfig } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { destinationEndpoints, destinationRoutes } from './destinations.ts'
 import { withDualStack } from './dual-stack.ts'
@@ -29,7 +29,10 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
   const Upstreams = allUpstreams(proxyConfig)
   const called = { ...proxyConfig, Upstreams }
   return {
-    secrets: secretsOf({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+    secrets: secretsOf(
+      Object.fromEntries(inboundServices(proxyConfig).map(({ Service, Leaf }) => [Service, Leaf])),
+      proxyConfig.Roots,
+    ),
     clusters: [...applicationClusters(proxyConfig), ...upstreamClusters(called), ...transparentClusters(proxyConfig)],
     endpoints: [...upstreamEndpoints(proxyConfig), ...destinationEndpoints(proxyConfig)],
     listeners: [

@@ -4,14 +4,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
-import { namedPortClusterName } from '../resources/inbound.ts'
 import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))
   const Public = { Protocol, Ports, LocalApp: { Port: 8_080 }, DefaultAllow: true, Rules: [] }
-  return { Kind: 'connect-proxy', Service: 'shop', Public } as unknown as ProxyConfig
+  return {
+    Kind: 'connect-proxy',
+    Service: 'shop',
+    Public,
+    Config: {},
+    Extensions: [],
+    Additional: [],
+  } as unknown as ProxyConfig
 }
 
 test('connections are closed when a service changes to HTTP, but not when it loses a named port', () => {
@@ -24,7 +30,7 @@ test('connections are closed when a service changes to HTTP, but not when it los
 })
 
 test("the interim cluster for requests does not collide with a named port's cluster", () => {
-  const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: namedPortClusterName('next') }]
+  const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: `${LOCAL_APP_CLUSTER}_next` }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
   const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP_CLUSTER }], endpoints: [] }
   const names = withLegacyClusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)

@@ -5,9 +5,9 @@
  * (tcp-close.ts). Until the connections are closed, their clusters stay unchanged, and new requests use duplicate
  * clusters with different names.
  */
-import type { ProxyConfig } from '#mesh'
+import { isL7Protocol, type ProxyConfig, type SidecarConfig } from '#mesh'
+import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { enforcesIntentions, healthCheckResources, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
@@ -26,8 +26,20 @@ export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): Read
   // All connections to a service close together, so removing a named port or a subset must not count as a protocol
   // change.
   const isNowL7 = ([cluster, service]: readonly [string, string]) =>
-    now.Kind === 'connect-proxy' ? cluster === LOCAL_APP_CLUSTER && !still.has(cluster) : !services.has(service)
+    now.Kind === 'connect-proxy' && before.Kind === 'connect-proxy'
+      ? !still.has(cluster) && hasL7Successor(cluster, before, now)
+      : !services.has(service)
   return new Map([...l4Clusters(before)].filter(isNowL7))
+}
+
+/** Whether an L7 port has taken over the name of a cluster, or its service and application port. */
+function hasL7Successor(cluster: string, before: SidecarConfig, now: SidecarConfig): boolean {
+  const old = servedPorts(before).find((each) => portClusterName(each) === cluster)
+  return servedPorts(now).some(
+    (each) =>
+      isL7Protocol(each.protocol) &&
+      (portClusterName(each) === cluster || (each.service.Service === old?.service.Service && each.port === old.port)),
+  )
 }
 
 /**

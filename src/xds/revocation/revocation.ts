@@ -17,6 +17,7 @@ import {
   servicesChangedToL7,
   withLegacyClusters,
 } from './protocol-change.ts'
+import { RetiredClusters } from './retired-clusters.ts'
 import { withRouteRbac } from './route-rbac.ts'
 import { CloseSchedule } from './schedule.ts'
 import { healthCheckRoutes, revocableServices, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
@@ -36,6 +37,7 @@ export interface RevocationStep {
 /** Tracks, for one xDS stream, which open connections must be closed because intentions now deny them. */
 export class Revocation {
   readonly #schedule = new CloseSchedule()
+  readonly #retired = new RetiredClusters()
   #legacy: LegacyConnections | undefined
   #resumedVersion: string | undefined
 
@@ -47,10 +49,12 @@ export class Revocation {
   /**
    * Schedules the closing of the connections that a new proxy config no longer allows.
    *
-   * @param renderPrevious - renders `previous`; called only if a service has changed from TCP to HTTP
+   * @param renderPrevious - renders `previous`; called only if a service has changed from TCP to HTTP, or an L7
+   *   port was removed
    */
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
     this.#schedule.add(servicesLosingCallers(previous, current))
+    this.#retired.configChanged(previous, current, renderPrevious)
     const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
     const legacy = legacyConnections(services, withRevocation(previous, renderPrevious()))
@@ -64,7 +68,7 @@ export class Revocation {
   /** Like withRevocation(), and also keeps the clusters of connections that predate a protocol change. */
   apply(config: ProxyConfig, resources: ProxyResources): ProxyResources {
     const revocable = withRevocation(config, resources)
-    return this.#legacy ? withLegacyClusters(config, revocable, this.#legacy) : revocable
+    return this.#retired.apply(this.#legacy ? withLegacyClusters(config, revocable, this.#legacy) : revocable)
   }
 
   /** Records which version of the health check listener's route table Envoy had when it connected. */
@@ -101,11 +105,14 @@ export class Revocation {
    */
   step(nowMs: number, isAcked: boolean): RevocationStep {
     const before = this.#schedule.current
-    const nextMs = this.#schedule.step(nowMs, isAcked)
+    const { hasExpired, nextMs: expiryMs } = this.#retired.step(nowMs)
+    const roundMs = this.#schedule.step(nowMs, isAcked)
+    const nextMs = roundMs === undefined ? expiryMs : Math.min(roundMs, expiryMs ?? roundMs)
     if (this.#legacy && this.#schedule.isIdle) {
       this.#legacy = undefined
       return { changed: 'all', nextMs }
     }
+    if (hasExpired) return { changed: 'all', nextMs }
     return { changed: this.#schedule.current === before ? 'nothing' : 'routes', nextMs }
   }
 }

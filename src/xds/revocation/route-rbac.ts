@@ -7,7 +7,7 @@
  * override takes effect immediately.
  */
 import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
-import type { Filter, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { connectionManagerOf, type Manager, withChains } from '../resources/listener-settings.ts'
 import { REQUEST_READER } from '../resources/request-reader.ts'
 import { ADS } from '../resources/values.ts'
@@ -21,17 +21,20 @@ export function withRouteRbac(resources: ProxyResources): ProxyResources {
   const rdsOverrides = new Map<string, PerFilter>()
   const listeners = resources.listeners.map((listener) => {
     let position = 0
-    const toRds = (filter: Filter): Filter => {
+    const toRds = (filter: Filter, chain: FilterChain): Filter => {
       const manager = connectionManagerOf(filter)
       const rules = manager && rbacOverridesOf(manager)
       if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter
       const { route_config: inside, ...rest } = manager
-      const name = `${listener.name}#${position++}`
+      // A position would denote another service's table once a filter chain is added or removed.
+      const name = `${listener.name}#${(listener.filter_chain_matcher && chain.name) || position++}`
       routes.push(withOverrides({ ...inside, name }, rules))
       return { ...filter, typed_config: { ...rest, rds: { config_source: ADS, route_config_name: name } } }
     }
-    return withChains(listener, (chain) => (chain.filters ? { ...chain, filters: chain.filters.map(toRds) } : chain))
+    return withChains(listener, (chain) =>
+      chain.filters ? { ...chain, filters: chain.filters.map((each) => toRds(each, chain)) } : chain,
+    )
   })
   if (routes.length === 0 && rdsOverrides.size === 0) return resources
   const updated = resources.routes.map((each) => {

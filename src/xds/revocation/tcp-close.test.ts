@@ -10,7 +10,7 @@ import { withTcpClose } from './tcp-close.ts'
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
 const proxyConfig = {
   ...{ Kind: 'connect-proxy', Service: 'db', ProxyID: 'db-proxy', Node: 'n1', Datacenter: 'dc1' },
-  ...{ TrustDomain: 'c.consul', Public },
+  ...{ TrustDomain: 'c.consul', Public, Config: {}, Extensions: [], Additional: [] },
 } as unknown as ProxyConfig
 
 test('an ORIGINAL_DST application cluster gets no health check', () => {

@@ -19,9 +19,8 @@ import {
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
-import { namedPortClusterName } from '../resources/inbound.ts'
+import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
 /**
@@ -57,12 +56,14 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
       clusters: inbound.Targets.map(({ SNI }) => SNI),
     }))
   }
-  const { Public, Service } = proxyConfig
-  const clusters = [
-    ...(isL7Protocol(Public.Protocol) ? [] : [LOCAL_APP_CLUSTER]),
-    ...Public.Ports.filter(({ Port }) => Port !== Public.LocalApp.Port).map(({ Name }) => namedPortClusterName(Name)),
-  ]
-  return clusters.length === 0 ? [] : [{ service: Service, said: Public, clusters }]
+  const ports = servedPorts(proxyConfig).filter(({ protocol }) => !isL7Protocol(protocol))
+  const services = [...Map.groupBy(ports, ({ service }) => service)].map(([{ Service, Public }, own]) => ({
+    service: Service,
+    said: Public,
+    clusters: own.map(portClusterName),
+  }))
+  // The order must not depend on which service is the primary, because the route table's version depends on the order.
+  return services.sort((a, b) => (a.service < b.service ? -1 : 1))
 }
 
 /** Whether the proxy enforces intentions on inbound traffic: a sidecar or a terminating gateway. */
@@ -156,8 +157,8 @@ function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: EnforcingConfig)
 }
 
 function freePortOf(proxyConfig: EnforcingConfig): number {
-  const ports = proxyConfig.Kind === 'connect-proxy' ? [proxyConfig.Public.LocalApp, ...proxyConfig.Public.Ports] : []
-  const taken = new Set(ports.map(({ Port }) => Port))
+  const ports = proxyConfig.Kind === 'connect-proxy' ? servedPorts(proxyConfig) : []
+  const taken = new Set(ports.map(({ port }) => port))
   let port = HEALTH_CHECK_PORT
   while (taken.has(port)) port++
   return port

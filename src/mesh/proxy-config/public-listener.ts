@@ -1,0 +1,146 @@
+/**
+ * Builds the inbound side of one sidecar registration: its ports and their protocols, its intentions and its limits.
+ */
+import { isIP } from 'node:net'
+import type { Intention, JwtProvider, Mesh, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
+import { namedPorts } from '../named-ports.ts'
+import { isL7Protocol, portSni } from '../names.ts'
+import {
+  ADDITIONAL_PROXIES_CONFIG,
+  LOCAL_FALLBACK_ADDRESS_CONFIG,
+  POD_HOSTNAME_META,
+  POD_UID_META,
+} from '../pod-registration.ts'
+import { inboundHttpOf } from './inbound-http.ts'
+import { intentionRules } from './intention-rules.ts'
+import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
+import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
+
+/** Inputs to the inbound side of a sidecar registration. */
+export interface PublicListenerInputs extends UpstreamContext {
+  readonly node: Node
+  /** The intentions that have the service as their destination. */
+  readonly intentions: readonly Intention[]
+  /** The JWT providers that the intentions reference. */
+  readonly jwtProviders?: readonly JwtProvider[]
+  /** The `mesh` config entry. */
+  readonly mesh?: Mesh | undefined
+  readonly defaultAllow: boolean
+  /** The protocol in the service's own service-defaults entry. Unlike `defaults`, it excludes proxy-defaults. */
+  readonly serviceProtocol?: string
+}
+
+type Config = Readonly<Record<string, MsgpackValue>>
+
+/** Maximum number of additional registrations that one Envoy serves. */
+export const MAX_ADDITIONAL_PROXIES = 64
+const LOCAL_ADDRESS_DEFAULT = '127.0.0.1'
+const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
+
+/**
+ * Returns the distinct IDs of a sidecar's additional registrations; undefined if the sidecar has no such list. The list
+ * never comes from proxy-defaults, which would apply it to every sidecar.
+ */
+export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService): readonly string[] | undefined {
+  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG]
+  if (Kind !== 'connect-proxy' || ids === undefined) return undefined
+  const listed: readonly unknown[] = Array.isArray(ids) ? ids : []
+  return [...new Set(listed.filter((id) => typeof id === 'string'))].filter((id) => id !== ID)
+}
+
+/**
+ * Returns the bind address for a proxy registered without an address: the wildcard address in the same IP family as the
+ * node's address.
+ */
+export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
+
+/** Returns a registration's opaque configuration, on top of that from the config entries. */
+export const mergedConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
+  ...defaults.ProxyConfig,
+  ...proxy.Proxy.Config,
+})
+
+export const isPermissive = ({ proxy, defaults }: UpstreamContext): boolean =>
+  (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
+
+/** @param isTransparent - whether connections to the application's own ports are redirected to the sidecar */
+export function publicListener(inputs: PublicListenerInputs, isTransparent: boolean): PublicListener {
+  const { proxy } = inputs
+  const config = mergedConfig(inputs)
+  const Address = configString(config, 'bind_address') || proxy.Address || wildcardAddress(inputs.node.Address)
+  const Port = configNumber(config, 'bind_port') || proxy.Port
+  const ports = namedPorts(proxy)
+  const isPod = proxy.Meta?.[POD_UID_META] !== undefined
+  const mainPort = proxy.Proxy.LocalServicePort
+  const declared = declaredProtocol(ports.find((each) => each.Default && each.Port === mainPort))
+  const own = configString(proxy.Proxy.Config ?? {}, 'protocol') || inputs.serviceProtocol
+  const main = {
+    Protocol: own || declared || configString(config, 'protocol') || 'tcp',
+    Untimed: isL7Protocol(declared),
+  }
+  return {
+    Name: `public_listener:${Address}:${Port}`,
+    Address,
+    Port,
+    ...main,
+    LocalApp: localApp(proxy, config),
+    Ports: ports.map((port) => {
+      const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
+      // On a pod, `Default` marks the main port of each Kubernetes Service that leads to this service.
+      const isMain = port.Port === mainPort ? port.Default || declaredProtocol(port) === '' : port.Default && isPod
+      const SNI = portSni(inputs.trustDomain, port.Name, called)
+      return { Name: port.Name, SNI, Port: port.Port, ...(isMain ? main : protocolOf(port, ports)) }
+    }),
+    Shared: additionalProxyIds(proxy) !== undefined,
+    Host: proxy.Meta?.[POD_HOSTNAME_META] ?? '',
+    MaxInboundConnections: Math.max(0, configNumber(config, 'max_inbound_connections')),
+    RateLimits: rateLimits(inputs),
+    Permissive: isTransparent && isPermissive(inputs),
+    DefaultAllow: inputs.defaultAllow,
+    Rules: intentionRules(inputs.trustDomain, inputs.intentions),
+    JwtProviders: inputs.jwtProviders ?? [],
+    ...inboundHttpOf(inputs.mesh),
+  }
+}
+
+/** The protocol in a port's registration. An unknown protocol is proxied at L4. */
+function declaredProtocol(port: ServicePort | undefined): string {
+  const protocol = port?.Protocol ?? ''
+  return protocol === '' || isL7Protocol(protocol) ? protocol : 'tcp'
+}
+
+/**
+ * A port without a protocol takes the L7 protocol of another name for the same application port. Both names then apply
+ * the same request rules and rate limits.
+ */
+function protocolOf(port: ServicePort, all: readonly ServicePort[]): Pick<NamedPort, 'Protocol' | 'Untimed'> {
+  const alias = all.find((each) => each.Port === port.Port && isL7Protocol(each.Protocol))
+  const Protocol = declaredProtocol(port) || declaredProtocol(alias) || 'tcp'
+  return { Protocol, Untimed: isL7Protocol(Protocol) }
+}
+
+/** Per-path limits come first, so that the instance-wide limit covers the remaining requests. */
+function rateLimits({ defaults }: UpstreamContext): RateLimit[] {
+  const { Routes, ...others } = defaults.RateLimits.InstanceLevel
+  const all = [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
+  return all.flatMap(({ RequestsPerSecond, RequestsMaxBurst, ...path }) =>
+    RequestsPerSecond > 0
+      ? [{ ...path, PerSecond: RequestsPerSecond, Burst: RequestsMaxBurst || RequestsPerSecond }]
+      : [],
+  )
+}
+
+function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
+  const Address = sidecar.LocalServiceAddress || LOCAL_ADDRESS_DEFAULT
+  const fallback = configString(sidecar.Config ?? {}, LOCAL_FALLBACK_ADDRESS_CONFIG)
+  return {
+    Address,
+    // Envoy would reject the whole cluster for an address that is not an IP address.
+    FallbackAddress: isIP(fallback) === 0 || fallback.includes('%') || fallback === Address ? '' : fallback,
+    Port: sidecar.LocalServicePort,
+    SocketPath: sidecar.LocalServiceSocketPath,
+    ConnectTimeoutMs: configNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
+    RequestTimeoutMs: Math.max(0, configNumber(config, 'local_request_timeout_ms')),
+    IdleTimeoutMs: Math.max(0, configNumber(config, 'local_idle_timeout_ms')),
+  }
+}

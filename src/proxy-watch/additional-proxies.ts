@@ -1,0 +1,71 @@
+/**
+ * Finds the additional registrations that a sidecar lists, and decides which of them it may serve.
+ */
+import { foldCase } from '#base'
+import type { NodeService } from '#codec'
+import type { AclPermissions } from '#endpoints'
+import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
+import type { ReadTx, ServiceInstance } from '#state'
+
+/** A proxy and the registrations that it lists, read in one transaction because they may swap roles in one write. */
+export interface RegisteredProxy extends ServiceInstance {
+  /** By ID; undefined for an ID that is not registered. */
+  readonly listed?: ReadonlyMap<string, NodeService | undefined>
+}
+
+/** A proxy and the additional registrations that its token may serve. */
+export interface AuthorizedProxy extends ServiceInstance {
+  readonly additional: readonly NodeService[]
+  /** Says why the other listed registrations are not served. */
+  readonly warnings: readonly string[]
+}
+
+const NONE: readonly never[] = []
+
+export function withListedProxies(tx: ReadTx, proxy: ServiceInstance): RegisteredProxy {
+  const ids = additionalProxyIds(proxy.service)?.slice(0, MAX_ADDITIONAL_PROXIES)
+  return ids ? { ...proxy, listed: new Map(ids.map((id) => [id, tx.services.get(proxy.node.Node, id)])) } : proxy
+}
+
+/** Keeps the listed registrations that are sidecars at the same address, and whose service the token may write. */
+export function authorizedProxy(
+  { node, service, listed }: RegisteredProxy,
+  { allows }: AclPermissions,
+): AuthorizedProxy {
+  if (!listed) return { node, service, additional: NONE, warnings: NONE }
+  const additional: NodeService[] = []
+  const warnings: string[] = []
+  const names = new Set([foldCase(service.Proxy.DestinationServiceName)])
+  const problemOf = (other: NodeService | undefined): string | undefined => {
+    const name = other?.Kind === 'connect-proxy' ? other.Proxy.DestinationServiceName : ''
+    // One message for both cases, so that it does not reveal which registrations exist.
+    if (!other || name === '' || !allows.serviceWrite(name)) {
+      return 'no such sidecar is registered on the node, or the token lacks service:write on its service'
+    }
+    if (other.Address !== service.Address || other.Port !== service.Port) return 'it has another address or port'
+    if (names.has(foldCase(name))) return `service "${name}" is already served`
+    names.add(foldCase(name))
+    return undefined
+  }
+  for (const [id, other] of listed) {
+    const problem = problemOf(other)
+    if (problem) warnings.push(`additional proxy ${JSON.stringify(id)}: ${problem}`)
+    else if (other) additional.push(other)
+  }
+  if ((additionalProxyIds(service)?.length ?? 0) > MAX_ADDITIONAL_PROXIES) {
+    warnings.push(`more than ${MAX_ADDITIONAL_PROXIES} additional proxies`)
+  }
+  return { node, service, additional, warnings }
+}
+
+/** Whether a config that was built for one proxy is also valid for the other. */
+export function isSameProxy(a: AuthorizedProxy, b: AuthorizedProxy): boolean {
+  const areSame = (these: readonly unknown[], those: readonly unknown[]) =>
+    these.length === those.length && these.every((each, index) => each === those[index])
+  return (
+    a.service === b.service &&
+    a.node === b.node &&
+    areSame(a.additional, b.additional) &&
+    areSame(a.warnings, b.warnings)
+  )
+}

@@ -1,0 +1,74 @@
+/**
+ * Watches the inbound inputs of a sidecar's additional registrations: defaults, intentions and leaf certificates.
+ */
+import type { NodeService } from '#codec'
+import { entrySource } from '#endpoints'
+import { type AdditionalInputs, matchIntentions, type ProxyLeaf, resolveServiceConfig } from '#mesh'
+import type { ReadTx } from '#state'
+import { LeafWatch } from './leaf-watch.ts'
+import { jwtProviderNames } from './shared-sidecar-inputs.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { type StateWatch, type WatchHandle, WatchMap } from './watches.ts'
+
+/** How long a build waits for a new service's certificate. Intention updates of the other services wait as well. */
+const LEAF_WAIT_MS = 2_000
+/**
+ * Stands in for a certificate that is not issued yet. The service keeps its filter chains, and Envoy keeps the
+ * certificate that it may have from another server.
+ */
+const NO_LEAF: ProxyLeaf = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
+
+type Entries = Omit<AdditionalInputs, 'leaf'>
+
+/** The protocol in a service's own service-defaults entry; empty if there is none. */
+export const serviceProtocolOf = (tx: ReadTx, { Proxy: own }: NodeService): string =>
+  tx.configEntries.get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
+
+/** The watches for the additional registrations of one sidecar. */
+export class AdditionalWatch implements WatchHandle {
+  readonly #factory: WatchFactory
+  readonly #entries = new WatchMap<StateWatch<Entries>>()
+  readonly #leafs: LeafWatch
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+    this.#leafs = new LeafWatch(factory)
+  }
+
+  /**
+   * @param proxies - registrations of distinct services, on which the proxy's token has `service:write`
+   * @returns the inputs, and values that keep their identity while the inputs are unchanged
+   */
+  async get(
+    proxies: readonly NodeService[],
+  ): Promise<{ readonly inputs: readonly AdditionalInputs[]; readonly key: readonly unknown[] }> {
+    const services = proxies.map(({ Proxy: own }) => own.DestinationServiceName)
+    this.#entries.keepOnly(services)
+    this.#leafs.keepOnly(services)
+    const leafs = await Promise.all(services.map((service) => this.#leafs.soon(service, LEAF_WAIT_MS)))
+    const entries = proxies.map((proxy) =>
+      this.#entries
+        .of(proxy.Proxy.DestinationServiceName, () => this.#factory.table())
+        .get([proxy], (tx) => entriesOf(tx, proxy)),
+    )
+    const inputs = entries.map((each, index) => ({ ...each, leaf: leafs[index] ?? NO_LEAF }))
+    return { inputs, key: [...entries, ...leafs] }
+  }
+
+  end(): void {
+    this.#entries.end()
+    this.#leafs.end()
+  }
+}
+
+function entriesOf(tx: ReadTx, proxy: NodeService): Entries {
+  const service = proxy.Proxy.DestinationServiceName
+  const intentions = matchIntentions(entrySource(tx), { by: 'destination', name: service })
+  return {
+    proxy,
+    defaults: resolveServiceConfig(entrySource(tx), { service, mode: '', meshGatewayMode: '', upstreams: [] }),
+    serviceProtocol: serviceProtocolOf(tx, proxy),
+    intentions,
+    jwtProviders: jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
+  }
+}

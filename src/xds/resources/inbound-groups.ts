@@ -1,0 +1,71 @@
+/**
+ * Decides which of a sidecar's ports Envoy serves, names their resources, and groups them by the extensions that apply.
+ */
+import {
+  type InboundPort,
+  type InboundService,
+  inboundPorts,
+  inboundServices,
+  isL7Protocol,
+  type SidecarConfig,
+} from '#mesh'
+import { directionsOf } from '../extensions/direction.ts'
+import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
+
+/** Ports of one service to whose filter chains its extensions are applied together. */
+export interface InboundGroup {
+  readonly service: InboundService
+  /** The protocol that decides whether extensions add HTTP filters or network filters. */
+  readonly protocol: string
+  readonly ports: readonly InboundPort[]
+}
+
+export const hasCustomListener = ({ Config }: InboundService): boolean => Boolean(Config['envoy_public_listener_json'])
+const hasEscapeHatch = (service: InboundService): boolean =>
+  hasCustomListener(service) || Boolean(service.Config['envoy_local_cluster_json'])
+
+/**
+ * Whether a service's resources are named after the service and the port number. Such a name keeps its meaning when
+ * another service becomes the primary, so an open connection never moves to another service's port. Escape hatches
+ * refer to the cluster `local_app`, so they keep the plain names.
+ */
+export const hasQualifiedResources = (service: InboundService): boolean =>
+  service.Public.Shared && !hasEscapeHatch(service)
+
+/** The name of a port's cluster. */
+export function portClusterName({ service, port, protocol, isMain, names }: InboundPort): string {
+  if (hasQualifiedResources(service)) return `${LOCAL_APP_CLUSTER}_${service.Service}_${port}_${protocol}`
+  return isMain ? LOCAL_APP_CLUSTER : `${LOCAL_APP_CLUSTER}_${names[0]}`
+}
+
+/** The additional services that are not served, because an escape hatch describes only one service. */
+export const overriddenServices = (proxyConfig: SidecarConfig): readonly InboundService[] =>
+  proxyConfig.Additional.filter((each) => hasCustomListener(proxyConfig) || hasEscapeHatch(each))
+
+/** Returns the groups. The first has the main port of the sidecar's own service, if there is one. */
+export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGroup, ...InboundGroup[]] {
+  const overridden = overriddenServices(proxyConfig)
+  const [first, ...others] = inboundServices(proxyConfig)
+    .filter((each) => !overridden.includes(each))
+    .flatMap(groupsOf)
+  return [first!, ...(hasCustomListener(proxyConfig) ? [] : others.filter(({ ports }) => ports.length > 0))]
+}
+
+/** Returns all ports that Envoy serves, unless an extension fails. */
+export const servedPorts = (proxyConfig: SidecarConfig): readonly InboundPort[] =>
+  inboundGroups(proxyConfig).flatMap(({ ports }) => ports)
+
+/**
+ * An extension adds either HTTP filters or network filters, so the L7 ports of an L4 service form their own group.
+ * Other L4 ports than the main port are not served if an extension is required, which might not protect them.
+ */
+function groupsOf(service: InboundService): readonly InboundGroup[] {
+  const isGuarded = service.Extensions.some((each) => each.Required && directionsOf(each).includes('inbound'))
+  const ports = inboundPorts(service).filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || !isGuarded)
+  const { Protocol: protocol } = service.Public
+  if (isL7Protocol(protocol)) return [{ service, protocol, ports }]
+  return [
+    { service, protocol, ports: ports.filter((each) => !isL7Protocol(each.protocol)) },
+    { service, protocol: 'http', ports: ports.filter((each) => isL7Protocol(each.protocol)) },
+  ]
+}

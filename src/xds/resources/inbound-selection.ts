@@ -1,0 +1,107 @@
+/**
+ * How the public listener selects a filter chain: by the original destination port for plaintext connections in
+ * permissive mode, and otherwise by SNI.
+ *
+ * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
+ * when any of its fields changes, but replaces the matcher without draining anything.
+ */
+import { ANY_SNI, type InboundPort, inboundServices, type SidecarConfig, sniRules } from '#mesh'
+import { type Message, typed } from '../messages.ts'
+import { hasQualifiedResources, portClusterName } from './inbound-groups.ts'
+import type { FilterChain, Listener } from './kinds.ts'
+import { ORIGINAL_DESTINATION, TLS_INSPECTOR } from './values.ts'
+
+type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
+type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
+
+const CLOSED = 'closed'
+/** The filter chain that closes a connection before the TLS handshake, so that the caller tries another instance. */
+export const CLOSED_CHAIN: FilterChain = {
+  name: CLOSED,
+  filters: [
+    {
+      name: 'envoy.filters.network.direct_response',
+      typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+    },
+  ],
+}
+
+/** Whether the listener reads the SNI. Otherwise it serves only the main port. */
+export const selectsBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
+
+/**
+ * The name of a port's filter chain, which is also the suffix of its route table's name. The main port of a single
+ * service keeps the table that it has on a listener without names, so that its open connections get new intentions.
+ */
+export const chainName = (port: InboundPort): string =>
+  port.isMain && !hasQualifiedResources(port.service) ? '0' : portClusterName(port)
+
+export const permissiveChainName = (port: InboundPort): string => `permissive_${portClusterName(port)}`
+
+/** Whether clients outside the mesh may connect to a port. */
+export const acceptsPlaintext = ({ service: { Public }, port }: InboundPort): boolean =>
+  Public.Permissive && port !== 0 && port !== Public.Port
+
+/** Returns the listener's fields that lead connections to the filter chains of `ports`. */
+export function chainSelection(
+  proxyConfig: SidecarConfig,
+  ports: readonly InboundPort[],
+): Pick<Listener, 'listener_filters' | 'filter_chain_matcher'> {
+  const { Public } = proxyConfig
+  const plaintext = new Map(ports.filter(acceptsPlaintext).map((each) => [each.port, permissiveChainName(each)]))
+  const opened = [...plaintext.keys()].sort((a, b) => a - b)
+  // A change of the listener filters drains all connections. If every service is permissive, the filters need not list
+  // the ports, and so stay the same when a service is added.
+  const isAllPermissive = Public.Shared && inboundServices(proxyConfig).every((each) => each.Public.Permissive)
+  const uninspected = isAllPermissive ? { not_match: portRange(Public.Port) } : anyPortOf(opened)
+  const rules = sniRules(proxyConfig, ports).map(({ pattern, port }) => ({
+    pattern,
+    on_match: select(port ? chainName(port) : CLOSED),
+  }))
+  const matchers = [
+    ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: select(name) })),
+    ...(isAllPermissive ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: select(CLOSED) }] : []),
+    ...rules.flatMap(({ pattern, on_match }) =>
+      pattern === ANY_SNI ? [] : [{ predicate: hasSni(pattern), on_match }],
+    ),
+  ]
+  return {
+    // The TLS inspector waits for the client's first bytes, so it would stall a server-first protocol in plaintext.
+    listener_filters: uninspected
+      ? [ORIGINAL_DESTINATION, { ...TLS_INSPECTOR, filter_disabled: uninspected }]
+      : [TLS_INSPECTOR],
+    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: rules.at(-1)!.on_match },
+  }
+}
+
+const portRange = (port: number): PortPredicate => ({ destination_port_range: { start: port, end: port + 1 } })
+
+/** Envoy requires at least two rules in `or_match`. */
+function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
+  const rules = ports.map(portRange)
+  return rules.length > 1 ? { or_match: { rules } } : rules[0]
+}
+
+const select = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
+  action: { name: value, typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value } },
+})
+
+const hasPort = (port: number): Predicate => ({
+  single_predicate: {
+    input: {
+      name: 'port',
+      typed_config: typed('envoy.extensions.matching.common_inputs.network.v3.DestinationPortInput', {}),
+    },
+    value_match: { exact: String(port) },
+  },
+})
+
+const hasSni = (pattern: string): Predicate => ({
+  single_predicate: {
+    input: {
+      name: 'sni',
+      typed_config: typed('envoy.extensions.matching.common_inputs.network.v3.ServerNameInput', {}),
+    },
+    value_match: { safe_regex: { google_re2: {}, regex: `(?i)${pattern}` } },
+  },
+})

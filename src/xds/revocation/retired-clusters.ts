@@ -1,0 +1,46 @@
+/**
+ * Keeps the clusters of a sidecar's removed L7 ports for a short time. Pure: time is an argument.
+ *
+ * Callers learn of the removal slightly later than the sidecar, and meanwhile send requests over their open
+ * connections. Without the cluster, Envoy would answer those requests with 503.
+ */
+import { isL7Protocol, type ProxyConfig } from '#mesh'
+import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
+import type { Cluster, ProxyResources } from '../resources/kinds.ts'
+
+/** Short, because the connections of a removed port get no further intention updates. */
+export const RETIREMENT_MS = 10_000
+/** The prefix of the clusters for the application and for the local services of extensions. */
+const LOCAL_PREFIX = 'local_'
+
+/** The recently removed clusters of one xDS stream. */
+export class RetiredClusters {
+  #batches: { readonly clusters: readonly Cluster[]; untilMs: number | undefined }[] = []
+
+  /** @param renderPrevious - renders `previous`; called only if an L7 port was removed */
+  configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
+    if (previous.Kind !== 'connect-proxy' || current.Kind !== 'connect-proxy') return
+    const kept = new Set(servedPorts(current).map(portClusterName))
+    const ports = servedPorts(previous)
+    if (ports.every((each) => !isL7Protocol(each.protocol) || kept.has(portClusterName(each)))) return
+    const clusters = renderPrevious().clusters.filter(
+      ({ name = '', type }) => type === 'STATIC' && name.startsWith(LOCAL_PREFIX) && !kept.has(name),
+    )
+    this.#batches.push({ clusters, untilMs: undefined })
+  }
+
+  /** Adds the retired clusters whose names are not in use. */
+  apply(resources: ProxyResources): ProxyResources {
+    if (this.#batches.length === 0) return resources
+    const all = [...this.#batches.flatMap(({ clusters }) => clusters), ...resources.clusters]
+    return { ...resources, clusters: [...new Map(all.map((each) => [each.name, each])).values()] }
+  }
+
+  /** @returns whether clusters have expired, and when the next ones will */
+  step(nowMs: number): { readonly hasExpired: boolean; readonly nextMs: number | undefined } {
+    const before = this.#batches.length
+    for (const batch of this.#batches) batch.untilMs ??= nowMs + RETIREMENT_MS
+    this.#batches = this.#batches.filter(({ untilMs = 0 }) => untilMs > nowMs)
+    return { hasExpired: this.#batches.length < before, nextMs: this.#batches[0]?.untilMs }
+  }
+}
