@@ -306,3 +306,23 @@ test('AuthorizerCache returns the same authorizer for equal policy sets in any o
   assert.deepEqual([both.aclRead(), both.operatorRead(), cache.of([a]).operatorRead()], [true, true, false])
   assert.throws(() => cache.of([policy('c', 'key {')]), { code: 'RULES_SYNTAX' })
 })
+
+test('a namespace wildcard is writable with access to the whole namespace, and readable with access to a part of it', () => {
+  const rule = (kind: string, name: string, level = 'write') =>
+    `${kind} "${name}" { policy = "read" intentions = "${level}" }`
+  const access = (...rules: readonly string[]) =>
+    ['prod_*', 'default_*'].map((name) => {
+      const one = authorizer(...rules)
+      return `${one.intentionRead(name) ? 'r' : '-'}${one.intentionWrite(name) ? 'w' : '-'}`
+    })
+  assert.deepEqual(access(rule('service_prefix', '')), ['rw', 'rw'])
+  assert.deepEqual(access(rule('service_prefix', 'prod_')), ['rw', '--'])
+  assert.deepEqual(access(rule('service_prefix', 'prod_'), rule('service', 'PROD_db', 'read')), ['r-', '--'])
+  assert.deepEqual(access(rule('service_prefix', ''), rule('service_prefix', 'prod_', 'deny')), ['--', 'r-'])
+  assert.deepEqual(access(rule('service_prefix', 'prod_a')), ['r-', '--'])
+  assert.deepEqual(access(rule('service', 'prod_api')), ['r-', '--'])
+  assert.deepEqual(access(rule('service', 'prod_*')), ['r-', '--'])
+  assert.deepEqual(access(rule('service', 'web')), ['--', 'r-'])
+  assert.deepEqual(access(rule('service_prefix', 'default_')), ['--', 'r-'])
+  assert.deepEqual(access(rule('service_prefix', 'test_')), ['--', '--'])
+})

@@ -19,6 +19,7 @@ export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileCapturingRegex } from './regex/regex-groups.ts'
 export { downgradeDatacenterIntentions, withLegacyForm } from './schema/legacy-form.ts'
+export { downgradeNamespaceIntentions } from './schema/namespace-downgrade.ts'
 export {
   any,
   bool,
@@ -72,6 +73,7 @@ export * from './shapes/federation.ts'
 export * from './shapes/grpc-health.ts'
 export * from './shapes/kubernetes-service.ts'
 export * from './shapes/kv.ts'
+export * from './shapes/legacy-intention-entries.ts'
 export * from './shapes/operator.ts'
 export * from './shapes/prepared-query.ts'
 export * from './shapes/proxies.ts'

@@ -33,6 +33,13 @@ export const endpointError = errorTable({
     hint: () =>
       'upgrade these servers, or omit the source datacenter. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
+  NAMESPACE_WILDCARD_UNSUPPORTED: {
+    status: 409,
+    message: ({ intention, servers }: { intention: string; servers: readonly string[] }) =>
+      `Cannot write the intention ${intention}: some servers in the federation cannot enforce a namespace wildcard: ${someOf(servers)}`,
+    hint: () =>
+      'upgrade these servers, or name each service. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
+  },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   KUBERNETES_SERVICE_INVALID: {
     status: 400,

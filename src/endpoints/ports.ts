@@ -165,9 +165,12 @@ export interface ConnectedProxy {
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
 }
 
-/** The servers and datacenters that lack, or may lack, support for intentions with a source datacenter. */
+/** The features of intentions that Consul and earlier Hanse versions lack. */
+export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards'
+
+/** The servers and datacenters that lack, or may lack, support for a feature of intentions. */
 export interface SourceDatacenterSupport {
-  /** The servers that do not support intentions with a source datacenter. */
+  /** The servers that do not support the feature. */
   readonly unaware: readonly FederatedServer[]
   /** The requested datacenters in which no server has been discovered yet. */
   readonly unheard: readonly string[]
@@ -204,9 +207,9 @@ export interface Ports {
   /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptPort | undefined
   /**
-   * Reports the servers that do not support intentions with a source datacenter. If unset, all servers support them.
+   * Reports the servers that do not support a feature of intentions. If unset, all servers support every feature.
    */
-  readonly callerDatacenters?: (datacenters: readonly string[]) => SourceDatacenterSupport
+  readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => SourceDatacenterSupport
   readonly keyring: KeyringPort
   /** Fires user events. If unset, the operation fails. */
   readonly events?: EventPort

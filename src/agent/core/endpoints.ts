@@ -55,10 +55,10 @@ export function makeEndpoints(
       servers,
       freshness,
       proxies: () => proxies.list(),
-      callerDatacenters(datacenters) {
+      callerDatacenters(datacenters, feature) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {
-          unaware: serversWithoutScopedIntentions(members),
+          unaware: serversWithoutScopedIntentions(members, feature),
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },

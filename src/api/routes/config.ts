@@ -101,7 +101,8 @@ function allEntries(context: RouteContext) {
   return readRoute(context, {
     operation: configEntry.listAll,
     format: 'config entries',
-    args: (_, target) => ConfigEntryListAllRequest.of({ ...target, Kinds: CONFIG_ENTRY_KINDS }),
+    args: (_, target) =>
+      ConfigEntryListAllRequest.of({ ...target, Kinds: CONFIG_ENTRY_KINDS, NamespaceWildcards: true }),
     present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
   })
 }

@@ -23,27 +23,41 @@ export interface LegacyForm<T> {
 /**
  * Wraps a struct so that msgpack and JSON carry both the downgraded and the full value whenever a downgrade is needed.
  * Decoding always yields the full value.
+ *
+ * @param forms - one per feature, newest first. Each downgrades the result of the previous one, so every version finds
+ *   the fullest value that it can interpret.
  */
-export function withLegacyForm<T extends object>(
-  plain: Struct<T>,
-  { field, fullField, downgrade }: LegacyForm<T>,
-): Struct<T> {
-  const kind = plain.fields[field]!
-  const both = struct(plain.kindName, { ...plain.fields, [fullField]: wireOmitEmpty(jsonOmitEmpty(kind)) })
-  const split = (value: T, older: T) => ({ ...older, [fullField]: value[field] })
-  const joined = ({ [fullField]: whole, ...known }: Readonly<Record<string, unknown>>): T =>
-    (kind.isEmpty(whole) ? known : { ...known, [field]: whole }) as T
+export function withLegacyForm<T extends object>(plain: Struct<T>, ...forms: readonly LegacyForm<T>[]): Struct<T> {
+  const kindOf = ({ field }: LegacyForm<T>) => plain.fields[field]!
+  const extra = forms.map((form) => [form.fullField, wireOmitEmpty(jsonOmitEmpty(kindOf(form)))] as const)
+  const both = struct(plain.kindName, { ...plain.fields, ...Object.fromEntries(extra) })
+  const split = (value: T) => {
+    let oldest = value
+    let full: Record<string, unknown> | undefined
+    for (const { field, fullField, downgrade } of forms) {
+      const older = downgrade(oldest)
+      if (older === undefined) continue
+      full = { ...full, [fullField]: oldest[field] }
+      oldest = older
+    }
+    return full && { ...both.zero(), ...oldest, ...full }
+  }
+  const joined = (decoded: Readonly<Record<string, unknown>>): T =>
+    forms.reduceRight((value, form) => {
+      const { [form.fullField]: whole, ...known } = value
+      return kindOf(form).isEmpty(whole) ? known : { ...known, [form.field]: whole }
+    }, decoded) as T
   return {
     ...plain,
     write(writer, value) {
-      const older = downgrade(value)
-      if (older === undefined) plain.write(writer, value)
-      else both.write(writer, split(value, older))
+      const all = split(value)
+      if (all === undefined) plain.write(writer, value)
+      else both.write(writer, all)
     },
     read: (reader, depth) => joined(both.read(reader, depth)),
     toJson(value) {
-      const older = downgrade(value)
-      return older === undefined ? plain.toJson(value) : both.toJson(split(value, older))
+      const all = split(value)
+      return all === undefined ? plain.toJson(value) : both.toJson(all)
     },
     fromJson: (json, path, options) => joined(both.fromJson(json, path, options)),
   }

@@ -3,6 +3,7 @@
  */
 import { foldCase } from '#base'
 import { downgradeDatacenterIntentions, withLegacyForm } from '../schema/legacy-form.ts'
+import { downgradeNamespaceIntentions } from '../schema/namespace-downgrade.ts'
 import {
   bool,
   bytes,
@@ -94,14 +95,43 @@ const entry = record('ServiceIntentionsConfigEntry', {
   JWT: omit(pointer(JwtRequirement)),
   ...commonTrailingEntryFields,
 })
-const entryBytes = withLegacyForm(entry, {
-  field: 'Sources',
-  fullField: 'SourcesWithDatacenters',
-  downgrade(value) {
-    const Sources = sourcesWithoutDatacenters(value.Sources)
-    return Sources && { ...value, Sources }
+
+/** Whether an intention allows its source without any condition. */
+export const allowsEveryCall = ({ Action }: { readonly Action: string }, jwt: JwtRequirement | null): boolean =>
+  Action === 'allow' && jwt === null
+
+/** Stands in for the sources of an entry that has only allows for namespaces. Consul requires at least one source. */
+const NO_SOURCE = { Name: 'unsupported-namespace-wildcard', Action: 'deny', Type: 'consul' }
+
+function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entry.of>) {
+  const left = downgradeNamespaceIntentions(Sources, {
+    // legacy-intention-entries.ts downgrades destinations.
+    endsOf: (source) => (source.Peer === '' ? { source: source.Name, destination: '' } : undefined),
+    allowsAll: (source) => allowsEveryCall(source, JWT),
+    denied: (source) => ({ ...source, Name: '*', Datacenter: '', Action: 'deny', Permissions: null }),
+  })
+  return left?.length === 0 ? [SourceIntention.of({ ...NO_SOURCE, Precedence: Name === '*' ? 6 : 9 })] : left
+}
+
+const entryBytes = withLegacyForm(
+  entry,
+  {
+    field: 'Sources',
+    fullField: 'SourcesWithNamespaces',
+    downgrade(value) {
+      const Sources = sourcesWithoutNamespaces(value)
+      return Sources && { ...value, Sources }
+    },
   },
-})
+  {
+    field: 'Sources',
+    fullField: 'SourcesWithDatacenters',
+    downgrade(value) {
+      const Sources = sourcesWithoutDatacenters(value.Sources)
+      return Sources && { ...value, Sources }
+    },
+  },
+)
 /**
  * The `service-intentions` entry: the source services that are allowed or denied access to one destination. The entry's
  * name is the destination service.
@@ -229,36 +259,61 @@ const legacyIntentions = (intentions: readonly (Intention | null)[] | null) =>
     denied: (intention) => ({ ...intention, SourceDatacenter: '', Action: 'deny', Permissions: null }),
   })
 
+const intentionsWithoutNamespaces = (intentions: readonly (Intention | null)[] | null) =>
+  downgradeNamespaceIntentions(intentions, {
+    endsOf: ({ SourcePeer, SourceName, DestinationName }) =>
+      SourcePeer === '' ? { source: SourceName, destination: DestinationName } : undefined,
+    allowsAll: (intention) => allowsEveryCall(intention, intention.JWT),
+    denied: (intention, { source, destination }) => ({
+      ...intention,
+      ...{ SourceName: source, SourceDatacenter: '', DestinationName: destination },
+      ...{ Action: 'deny', Permissions: null },
+      Precedence: (destination === '*' ? 5 : 8) + Number(source !== '*'),
+    }),
+  })?.toSorted((one, other) => other.Precedence - one.Precedence)
+
 const intentionsResponse = struct('IndexedIntentions', {
   Intentions: plainList(pointer(Intention)),
   DataOrigin: string,
   ...queryMeta,
 })
 /** Response with a list of intentions. */
-export const IndexedIntentions = withLegacyForm(intentionsResponse, {
-  field: 'Intentions',
-  fullField: 'IntentionsWithDatacenters',
-  downgrade(value) {
-    const Intentions = legacyIntentions(value.Intentions)
-    return Intentions && { ...value, Intentions }
+export const IndexedIntentions = withLegacyForm(
+  intentionsResponse,
+  {
+    field: 'Intentions',
+    fullField: 'IntentionsWithNamespaces',
+    downgrade(value) {
+      const Intentions = intentionsWithoutNamespaces(value.Intentions)
+      return Intentions && { ...value, Intentions }
+    },
   },
-})
+  {
+    field: 'Intentions',
+    fullField: 'IntentionsWithDatacenters',
+    downgrade(value) {
+      const Intentions = legacyIntentions(value.Intentions)
+      return Intentions && { ...value, Intentions }
+    },
+  },
+)
 export type IndexedIntentions = ReturnType<typeof IndexedIntentions.of>
 
 const matchesResponse = struct('IndexedIntentionMatches', {
   Matches: plainList(plainList(pointer(Intention))),
   ...queryMeta,
 })
+const eachMatch = (downgrade: typeof legacyIntentions) => (value: ReturnType<typeof matchesResponse.of>) => {
+  const told = value.Matches?.map(downgrade)
+  if (!told?.some((each) => each !== undefined)) return undefined
+  return { ...value, Matches: told.map((each, at) => each ?? value.Matches?.[at] ?? null) }
+}
 /** Response with the matching intentions: one list per queried service. */
-export const IndexedIntentionMatches = withLegacyForm(matchesResponse, {
-  field: 'Matches',
-  fullField: 'MatchesWithDatacenters',
-  downgrade(value) {
-    const told = value.Matches?.map(legacyIntentions)
-    if (!told?.some((each) => each !== undefined)) return undefined
-    return { ...value, Matches: told.map((each, at) => each ?? value.Matches?.[at] ?? null) }
-  },
-})
+export const IndexedIntentionMatches = withLegacyForm(
+  matchesResponse,
+  { field: 'Matches', fullField: 'MatchesWithNamespaces', downgrade: eachMatch(intentionsWithoutNamespaces) },
+  { field: 'Matches', fullField: 'MatchesWithDatacenters', downgrade: eachMatch(legacyIntentions) },
+)
 export type IndexedIntentionMatches = ReturnType<typeof IndexedIntentionMatches.of>
 /** Response to an intention check. */
 export const IntentionCheckResponse = struct('IntentionQueryCheckResponse', { Allowed: bool })

@@ -11,7 +11,7 @@ import { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import type { Kind } from '../schema/kind.ts'
-import { bool, encode, list, type Struct, string, struct } from '../schema/schema.ts'
+import { bool, encode, list, type Struct, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { QueryMeta, queryMeta, queryOptions } from './common.ts'
 import {
   ApiGateway,
@@ -263,6 +263,8 @@ export type ConfigEntryQuery = ReturnType<typeof ConfigEntryQuery.of>
 export const ConfigEntryListAllRequest = struct('ConfigEntryListAllRequest', {
   Kinds: list(string),
   Datacenter: string,
+  /** Whether the client supports namespace wildcards as the destination of intentions. */
+  NamespaceWildcards: wireOmitEmpty(bool),
   ...queryOptions,
 })
 export type ConfigEntryListAllRequest = ReturnType<typeof ConfigEntryListAllRequest.of>

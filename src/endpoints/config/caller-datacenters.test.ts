@@ -125,3 +125,15 @@ test('an intention with a source datacenter is not forwarded to a primary that w
   assert.equal(dc2.sent.length, before)
   assert.deepEqual(sources(), [['web', '', 'allow']])
 })
+
+test('a new namespace wildcard is rejected while a server cannot enforce it, and an existing one can be changed', async () => {
+  await write(dc1, source('prod_*', '', 'allow'))
+  all.unaware.push(CONSUL)
+  const refused = { code: 'NAMESPACE_WILDCARD_UNSUPPORTED', message: /"c1" in "dc3" \(Consul 1\.21\.4\)/ }
+  await assert.rejects(change(dc1, 'upsert', { SourceName: 'test_*' }), refused)
+  await assert.rejects(change(dc1, 'upsert', { DestinationName: 'prod_*' }), refused)
+  await write(dc1, source('prod_*', '', 'deny'))
+  all.unaware.push(EARLIER)
+  await assert.rejects(write(dc2, source('prod_*', '', 'allow')), /namespace wildcard: "s1" in "dc1"/)
+  assert.deepEqual(sources(), [['prod_*', '', 'deny']])
+})

@@ -1,24 +1,41 @@
 /**
- * Rejects intentions that specify a source datacenter while some servers in the federation do not support that field.
+ * Rejects intentions that specify a source datacenter or a namespace wildcard while some servers in the federation do not
+ * support that feature.
  *
- * Consul and earlier Hanse versions receive such an intention as a deny for the source service in all datacenters
- * (`downgradeDatacenterIntentions` in codec/). That is safe but not what the operator specified, so new intentions of this kind
- * are rejected while such servers exist. An intention written before those servers joined remains, and can be changed
- * or deleted.
+ * Consul and earlier Hanse versions receive such an intention as a wider deny (`downgradeDatacenterIntentions` and
+ * `downgradeNamespaceIntentions` in codec/). That is safe but not what the operator specified, so new intentions of this
+ * kind are rejected while such servers exist. An intention written before those servers joined remains, and can be
+ * changed or deleted.
  */
 import { foldCase } from '#base'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import type { FederatedServer, Ports, SourceDatacenterSupport } from '../ports.ts'
+import type { FederatedServer, IntentionFeature, Ports, SourceDatacenterSupport } from '../ports.ts'
+import { addedNamespaceWildcard } from './namespace-wildcards.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
-function rejectIfUnsupported(callers: string, { unaware, unheard }: SourceDatacenterSupport): void {
-  const silent = unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)
-  const servers = [...unaware.map(describe), ...silent]
-  if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
+/**
+ * @param added - descriptions of a new source with a datacenter, and of a new intention with a namespace wildcard
+ */
+function rejectIfUnsupported(
+  { callers, intention }: { readonly callers: string | undefined; readonly intention: string | undefined },
+  support: (feature: IntentionFeature) => SourceDatacenterSupport,
+): void {
+  const lacking = (feature: IntentionFeature) => {
+    const { unaware, unheard } = support(feature)
+    return [...unaware.map(describe), ...unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)]
+  }
+  if (callers !== undefined) {
+    const servers = lacking('callerDatacenters')
+    if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
+  }
+  if (intention !== undefined) {
+    const servers = lacking('namespaceWildcards')
+    if (servers.length > 0) throw endpointError('NAMESPACE_WILDCARD_UNSUPPORTED', { intention, servers })
+  }
 }
 
 const describeSource = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
@@ -39,7 +56,7 @@ function sourcesWithDatacenter(entry: ServiceIntentions | undefined): ReadonlyMa
  * Validates a config entry write in the primary.
  *
  * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds an intention with a source datacenter while some
- *   server in the federation does not support source datacenters
+ *   server in the federation does not support source datacenters; NAMESPACE_WILDCARD_UNSUPPORTED likewise
  */
 export function requireEnforceableIntentions(
   { callerDatacenters }: Ports,
@@ -50,14 +67,16 @@ export function requireEnforceableIntentions(
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
   const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
-  if (added === undefined) return
-  rejectIfUnsupported(added[1], callerDatacenters(tx.federationStates.all().map(({ Datacenter }) => Datacenter)))
+  const datacenters = () => tx.federationStates.all().map(({ Datacenter }) => Datacenter)
+  rejectIfUnsupported({ callers: added?.[1], intention: addedNamespaceWildcard(entry, before) }, (feature) =>
+    callerDatacenters(datacenters(), feature),
+  )
 }
 
 /**
  * Rejects an intention write before it is forwarded to the primary, if the primary would misinterpret the intention's
- * source datacenter.
- * @throws HanseError CALLER_DATACENTER_UNKNOWN
+ * source datacenter or namespace wildcard.
+ * @throws HanseError CALLER_DATACENTER_UNKNOWN, NAMESPACE_WILDCARD_UNSUPPORTED
  */
 export function requirePrimarySupport(
   { callerDatacenters }: Ports,
@@ -66,9 +85,10 @@ export function requirePrimarySupport(
 ): void {
   if (about === null || callerDatacenters === undefined) return
   const callers = 'Kind' in about ? entryCallers(about) : intentionCallers(about)
-  if (callers === undefined) return
-  const { unaware, unheard } = callerDatacenters([primary])
-  rejectIfUnsupported(callers, { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard })
+  rejectIfUnsupported({ callers, intention: addedNamespaceWildcard(about) }, (feature) => {
+    const { unaware, unheard } = callerDatacenters([primary], feature)
+    return { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard }
+  })
 }
 
 const entryCallers = (entry: ConfigEntry): string | undefined =>

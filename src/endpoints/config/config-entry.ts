@@ -15,6 +15,7 @@ import {
   ConfigEntryResponse,
   compileFilter,
   configEntryName,
+  entriesWithoutNamespaceDestinations,
   IndexedConfigEntries,
   IndexedGenericConfigEntries,
   isConfigEntryKind,
@@ -174,9 +175,10 @@ export const listAll = readOperation({
   args: ConfigEntryListAllRequest,
   reply: encodedAs(IndexedGenericConfigEntries, { Entries: true, ...META_FIELDS }),
   scope: 'datacenter',
-  query: (tx, { Kinds }) => {
+  query: (tx, { Kinds, NamespaceWildcards }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
-    const Entries = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
+    const all = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
+    const Entries = NamespaceWildcards ? all : entriesWithoutNamespaceDestinations(all)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
   filter(reply, permissions) {

@@ -16,7 +16,7 @@ import {
   roleHash,
   tokenHash,
 } from '#acl'
-import { foldCase, messageOf } from '#base'
+import { foldCase, messageOf, nameBreadth } from '#base'
 import {
   type ACLPolicy,
   ACLPolicyListRequest,
@@ -276,7 +276,7 @@ function replacementIds(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readon
 /**
  * Writes the config entries that the primary does not have.
  *
- * Intentions for the wildcard destination come last. A wildcard allow is written only if all the more specific
+ * Intentions for wildcard destinations come last. A wildcard allow is written only if all the more specific
  * intentions, which are its exceptions, were written. Otherwise the wildcard could allow connections, in every
  * datacenter, that each datacenter denied before.
  *
@@ -284,21 +284,24 @@ function replacementIds(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readon
  */
 async function migrateEntries(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
   const isIntention = ({ Kind }: ConfigEntry) => Kind === 'service-intentions'
-  const isForAll = (entry: ConfigEntry) => isIntention(entry) && configEntryName(entry) === '*'
   const conflicts = await migrateInAnyOrder(
     callPrimary,
     entries.filter((entry) => !isIntention(entry)),
   )
-  const exceptions = await migrateInAnyOrder(
-    callPrimary,
-    entries.filter((entry) => isIntention(entry) && !isForAll(entry)),
-  )
-  const forAll = entries.filter(isForAll)
-  const left =
-    exceptions.length === 0 || forAll.every(isDenial)
-      ? await migrateInAnyOrder(callPrimary, forAll)
-      : forAll.map(() => 'service-intentions "*" (its exceptions could not be copied)')
-  return [...conflicts, ...exceptions, ...left]
+  const left: string[] = []
+  // Services, then namespaces, then `*`.
+  for (const breadth of [0, 1, 2]) {
+    const alike = entries.filter((entry) => isIntention(entry) && nameBreadth(configEntryName(entry)) === breadth)
+    const unsafe = left.length === 0 ? [] : alike.filter((entry) => !isDenial(entry))
+    left.push(
+      ...(await migrateInAnyOrder(
+        callPrimary,
+        alike.filter((entry) => !unsafe.includes(entry)),
+      )),
+      ...unsafe.map((entry) => `service-intentions "${configEntryName(entry)}" (its exceptions could not be copied)`),
+    )
+  }
+  return [...conflicts, ...left]
 }
 
 /** Returns whether an entry consists only of deny intentions. */

@@ -8,7 +8,7 @@
  * Source: docs/protocol/rpc.md §11.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase } from '#base'
+import { foldCase, nameBreadth } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { State } from '#state'
 import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
@@ -98,9 +98,9 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
 }
 
 /**
- * Sorts the wildcard (`*`) intentions entry last. If the intentions do not fit in one transaction, the wildcard entry
- * is then written only after the service-specific entries that override it.
+ * Sorts the intentions entries of namespaces after those of services, and the entry for `*` last. If the intentions do
+ * not fit in one transaction, a wildcard entry is then written only after the entries that override it.
  */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
-  return Number(configEntryName(one) === '*') - Number(configEntryName(other) === '*')
+  return nameBreadth(configEntryName(one)) - nameBreadth(configEntryName(other))
 }

@@ -114,7 +114,11 @@ export class Replicators {
     )
     replicate(
       replicatedConfigEntries(state, async (minIndex, round) => {
-        const args = ConfigEntryListAllRequest.of({ ...queryOptions(minIndex), Kinds: CONFIG_ENTRY_KINDS })
+        const args = ConfigEntryListAllRequest.of({
+          ...queryOptions(minIndex),
+          Kinds: CONFIG_ENTRY_KINDS,
+          NamespaceWildcards: true,
+        })
         const reply = await endpoints.call(configEntry.listAll, args, round)
         // Reject a list that was filtered by ACLs, because the omitted records would be mistaken for deleted records.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })

@@ -1,7 +1,8 @@
 /**
- * Reports servers that do not support restricting an intention's source to one datacenter. Such servers deny that
- * source service from every datacenter.
+ * Reports servers that do not support restricting an intention's source to one datacenter, or namespace wildcards. Such
+ * servers deny more calls than the intentions specify.
  */
+import { isNamespaceWildcard } from '#base'
 import type { State } from '#state'
 import type { ServerMember } from '../wan/servers.ts'
 import type { FederationProblem } from './status.ts'
@@ -9,21 +10,41 @@ import type { FederationProblem } from './status.ts'
 /** Maximum number of servers named in the message. */
 const MAX_NAMED = 8
 
+type Servers = readonly Pick<ServerMember, 'node' | 'datacenter'>[]
+
+function listed(servers: Servers): string {
+  const names = servers.slice(0, MAX_NAMED).map(({ node, datacenter }) => `"${node}" in "${datacenter}"`)
+  return `${names.join(', ')}${servers.length > names.length ? ` and ${servers.length - names.length} more` : ''}`
+}
+
+/** @param unaware - the servers that do not support namespace wildcards */
+export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
+  if (unaware.length === 0) return []
+  const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
+  const called = entries.find(
+    ({ Name, Sources }) =>
+      isNamespaceWildcard(Name) || Sources?.some((source) => isNamespaceWildcard(source?.Name ?? '')),
+  )
+  if (called === undefined) return []
+  return [
+    {
+      Code: 'NAMESPACE_WILDCARDS_DENIED',
+      Message: `Some intentions, such as those of "${called.Name}", have a namespace wildcard. These servers do not support such wildcards, so they ignore an allow, and apply a deny to all namespaces: ${listed(unaware)}`,
+      Hint: 'upgrade these servers, or name each service in the intentions',
+    },
+  ]
+}
+
 /** @param unaware - the servers that do not support such intentions */
-export function scopedIntentionProblems(
-  state: Pick<State, 'read'>,
-  unaware: readonly Pick<ServerMember, 'node' | 'datacenter'>[],
-): readonly FederationProblem[] {
+export function scopedIntentionProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
   if (unaware.length === 0) return []
   const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
   const called = entries.find(({ Sources }) => Sources?.some((source) => source !== null && source.Datacenter !== ''))
   if (called === undefined) return []
-  const names = unaware.slice(0, MAX_NAMED).map(({ node, datacenter }) => `"${node}" in "${datacenter}"`)
-  const more = unaware.length > names.length ? ` and ${unaware.length - names.length} more` : ''
   return [
     {
       Code: 'CALLERS_DENIED',
-      Message: `Some intentions, such as those of "${called.Name}", restrict a source to one datacenter. These servers do not support that restriction, so they deny the source from every datacenter: ${names.join(', ')}${more}`,
+      Message: `Some intentions, such as those of "${called.Name}", restrict a source to one datacenter. These servers do not support that restriction, so they deny the source from every datacenter: ${listed(unaware)}`,
       Hint: 'upgrade these servers, or remove the datacenter from the sources (Sources[].Datacenter)',
     },
   ]

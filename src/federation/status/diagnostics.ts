@@ -10,7 +10,7 @@ import type { DatacenterReachability, Reachability } from '../gateways/reachabil
 import { ReplicationProblems, type ReplicationProblemsDependencies } from '../replication/replication-problems.ts'
 import type { WanRouter } from '../wan/router.ts'
 import { asServer, serversWithoutScopedIntentions } from '../wan/servers.ts'
-import { scopedIntentionProblems } from './callers.ts'
+import { namespaceWildcardProblems, scopedIntentionProblems } from './callers.ts'
 import { certificateProblems, certificateStatus } from './certificates.ts'
 import {
   type DiagnosisContext,
@@ -124,7 +124,14 @@ export class Diagnostics {
       Problems: [
         ...this.#generalProblems(),
         ...sidecarProblems(this.#dependencies.state),
-        ...scopedIntentionProblems(this.#dependencies.state, serversWithoutScopedIntentions(wan?.members() ?? [])),
+        ...scopedIntentionProblems(
+          this.#dependencies.state,
+          serversWithoutScopedIntentions(wan?.members() ?? [], 'callerDatacenters'),
+        ),
+        ...namespaceWildcardProblems(
+          this.#dependencies.state,
+          serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
+        ),
         ...certificateProblems(certificates, this.#options),
       ],
     }

@@ -22,6 +22,8 @@ const SCHEMA_TAG = 'ft_schema'
 
 /** Advertises support for datacenter-scoped intention sources. */
 const CALLER_DATACENTERS_TAG = 'ft_cd'
+/** Advertises support for namespace wildcards in intentions. */
+const NAMESPACE_WILDCARDS_TAG = 'ft_nw'
 
 /**
  * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
@@ -66,6 +68,7 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
     ft_fs: '1',
     ft_si: '1',
     [CALLER_DATACENTERS_TAG]: '1',
+    [NAMESPACE_WILDCARDS_TAG]: '1',
   }
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
@@ -114,6 +117,8 @@ export interface ServerMember {
   readonly federationStates: boolean
   /** Whether the server supports datacenter-scoped intention sources. */
   readonly callerDatacenters: boolean
+  /** Whether the server supports namespace wildcards in intentions. */
+  readonly namespaceWildcards: boolean
   /** The highest store schema version that the server can read; 1 if not advertised. */
   readonly schema: number
   /** Whether the server's datacenter has ACLs enabled; undefined if not advertised. */
@@ -164,6 +169,7 @@ export function asServer(member: Member): ServerMember | undefined {
     isHanse: tags.build?.endsWith(HANSE_BUILD_SUFFIX) ?? false,
     federationStates: tags.ft_fs === '1',
     callerDatacenters: tags[CALLER_DATACENTERS_TAG] === '1',
+    namespaceWildcards: tags[NAMESPACE_WILDCARDS_TAG] === '1',
     schema: Number(tags[SCHEMA_TAG] ?? 1),
     acls: tags.acls === '1' ? true : tags.acls === '0' ? false : undefined,
     status: member.status,
@@ -171,14 +177,17 @@ export function asServer(member: Member): ServerMember | undefined {
 }
 
 /**
- * Lists the servers that do not support datacenter-scoped intention sources. Failed servers are included, since they
- * may recover.
+ * Lists the servers that do not support intentions that are scoped to a source datacenter, or to a namespace. Failed
+ * servers are included, since they may recover.
  */
-export function serversWithoutScopedIntentions(members: readonly Member[]): readonly ServerMember[] {
+export function serversWithoutScopedIntentions(
+  members: readonly Member[],
+  feature: 'callerDatacenters' | 'namespaceWildcards',
+): readonly ServerMember[] {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
   )
-  const unaware = servers.filter(({ callerDatacenters }) => !callerDatacenters)
+  const unaware = servers.filter((server) => !server[feature])
   return [...new Map(unaware.map((server) => [`${server.node}.${server.datacenter}`, server])).values()]
 }
 
