@@ -26,7 +26,8 @@ const under = (prefix: string, fields: Fields): Fields =>
 
 /** Fields that mean the same wherever they appear, by name. */
 export const COMMON_FIELDS: Fields = {
-  namespace: 'Only `default` is supported. This is a Consul namespace, not a Kubernetes namespace.',
+  namespace:
+    "The service's [namespace](../kubernetes/namespaces.md#custom-resources). Without `global.enableConsulNamespaces`, only `default`.",
   partition: 'Only `default` is supported.',
   requestHeaders: ['HeaderModifiers', 'Changes to request headers.'],
   responseHeaders: ['HeaderModifiers', 'Changes to response headers.'],
@@ -245,7 +246,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
     fields: {
       config:
         'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../operating/envoy.md#metrics-and-traces).',
-      protocol: 'Ignored. Set `config.protocol` instead.',
+      protocol: 'The default protocol of all services. `config.protocol` takes precedence.',
       ...PROXY_SETTINGS,
       ...under('accessLogs', {
         enabled: "Turns on Envoy's access logs.",

@@ -13,7 +13,13 @@ export const kubernetesError = errorTable({
     status: 422,
     message: ({ field, value }: { field: string; value: string }) =>
       `${field} is "${value}", but only "default" is supported`,
-    hint: () => 'remove the field, or use a separate datacenter for each tenant',
+    hint: () => 'remove the field; a namespace requires global.enableConsulNamespaces',
+  },
+  NAMESPACE_RULE: {
+    status: 422,
+    // The fix is part of the message, because kubectl and a resource's status show only the message.
+    message: ({ problem, fix }: { problem: string; fix: string }) => `${problem}: ${fix}`,
+    hint: () => 'see docs/kubernetes/namespaces.md',
   },
   POD_NOT_HERE: {
     status: 404,

@@ -420,7 +420,7 @@ spec:
                         properties:
                           namespace:
                             type: string
-                            description: There is only "default"
+                            description: The namespace of the service. Requires global.enableConsulNamespaces
                           partition:
                             type: string
                             description: There is only "default"
@@ -1182,7 +1182,7 @@ spec:
                       type: string
                     namespace:
                       type: string
-                      description: There is only "default"
+                      description: The namespace of the service. Requires global.enableConsulNamespaces
                     partition:
                       type: string
                       description: There is only "default"
@@ -1193,7 +1193,7 @@ spec:
                     properties:
                       namespace:
                         type: string
-                        description: There is only "default"
+                        description: The namespace of the service. Requires global.enableConsulNamespaces
                       partition:
                         type: string
                         description: There is only "default"
@@ -1525,7 +1525,7 @@ spec:
                           properties:
                             namespace:
                               type: string
-                              description: There is only "default"
+                              description: The namespace of the service. Requires global.enableConsulNamespaces
                             partition:
                               type: string
                               description: There is only "default"
@@ -1718,7 +1718,7 @@ spec:
                     properties:
                       namespace:
                         type: string
-                        description: There is only "default"
+                        description: The namespace of the service. Requires global.enableConsulNamespaces
                       partition:
                         type: string
                         description: There is only "default"

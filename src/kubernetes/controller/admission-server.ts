@@ -2,9 +2,11 @@
  * The components that every controller replica runs, leader or not: the admission webhook with its certificate and
  * `caBundle`, and the liveness and readiness probes.
  */
+
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
+import { namingOf } from '../definitions/naming.ts'
 import { PodAdmissions } from '../injection/pod-admissions.ts'
 import { reconcileWebhookCertificate } from './certificates.ts'
 import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
@@ -49,7 +51,14 @@ export class AdmissionServer {
     const release = { settings: injection, servers, releaseNamespace: settings.namespace }
     const admitPod = injection.enabled ? new PodAdmissions(release, dependencies).admit : undefined
     const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
-    this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod, probes })
+    this.#webhook = new Webhook({
+      port,
+      datacenter,
+      naming: namingOf(settings),
+      log: dependencies.log,
+      admitPod,
+      probes,
+    })
     const run = async () => {
       await secrets.ready
       const certificate = await reconcileWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })

@@ -25,6 +25,7 @@ import {
   type Service,
   secretValue,
 } from '../api/resources.ts'
+import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import {
   GATEWAY_CLASSES,
@@ -170,6 +171,7 @@ export class ApiGateways {
         isNamespaceAllowed(metadata.namespace ?? '', this.#settings.injection),
       ),
       podNamespaces,
+      naming: namingOf(this.#settings),
       foreignEntries: this.#foreignEntries,
       isRunning: (name) => this.#isRunning(name),
       addressesOf: (name) =>

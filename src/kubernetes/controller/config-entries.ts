@@ -5,7 +5,7 @@
  * An entry created by another datacenter or tool is never overwritten; the custom resource's status then names the
  * entry's owner. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
-import { type Clock, HanseError, type Logger, messageOf } from '#base'
+import { type Clock, foldCase, HanseError, type Logger, messageOf } from '#base'
 import { type HttpClient, listOf, segment } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryFromValue, entryHash, normalizeEntry } from '#mesh'
@@ -17,15 +17,18 @@ import {
   type CustomResourceKind,
   DATACENTER_META,
   entryNameOf,
-  entryOf,
   GROUP,
   KUBERNETES_SOURCE,
   SOURCE_META,
 } from '../definitions/custom-resources.ts'
+import { type DesiredEntry, resourceKey } from '../definitions/desired-entries.ts'
+import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
+import { type Claim, EntryClaims, FINALIZER, hasFinalizer, isDeleted } from './entry-claims.ts'
 import type { RepeatFilter } from './repeat-filter.ts'
+import { datacenterUsingFlatName } from './replaced-entries.ts'
 
-export const FINALIZER = `finalizers.${GROUP}`
 const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
+const MAX_STATUS_NOTES = 5
 
 export interface ConfigEntriesDependencies {
   readonly api: KubeApi
@@ -59,6 +62,7 @@ class NotSyncedError extends Error {
  * Reconciles the config entries of one kind with their custom resources, and updates each object's status.
  *
  * @param objects - all objects of the kind, in all namespaces
+ * @returns whether an old entry is still waiting to be deleted
  * @throws the first transient error (no server, no primary), which is also written to the object's status
  */
 export async function reconcileConfigEntries(
@@ -66,29 +70,36 @@ export async function reconcileConfigEntries(
   objects: readonly CustomObject[],
   place: EntryDatacenters,
   dependencies: ConfigEntriesDependencies,
-): Promise<void> {
-  if (objects.length === 0) return
+  naming: Naming = FLAT_NAMING,
+): Promise<boolean> {
+  if (objects.length === 0) return false
   const held = await readStoredEntries(kind, place, dependencies.client)
-  const owners = new Map<string, CustomObject>()
+  const claims = new EntryClaims(kind, objects, place.datacenter, naming)
+  const stored = held instanceof HanseError ? [] : [...held.values()]
+  const abandoned = claims.abandoned(stored.filter((entry) => isManagedByThisCluster(entry, place)))
+  const round = { kind, place, dependencies, held, claims }
   const failures: unknown[] = []
-  for (const object of [...objects].sort(byAge)) {
+  let isWaiting = false
+  for (const claim of claims.all) {
     try {
-      await reconcileEntry(kind, object, { place, dependencies, held, owners })
+      if (await reconcileResource(claim, abandoned.get(claim) ?? [], round)) isWaiting = true
     } catch (error) {
       failures.push(error)
     }
   }
   if (failures.length > 0) throw failures[0]
+  return isWaiting
 }
 
 interface ReconcileContext {
+  readonly kind: CustomResourceKind
   readonly place: EntryDatacenters
   readonly dependencies: ConfigEntriesDependencies
   readonly held: ReadonlyMap<string, ConfigEntry> | HanseError
-  readonly owners: Map<string, CustomObject>
+  readonly claims: EntryClaims
 }
 
-/** Returns the stored config entries of a kind by name, or the error that prevented reading them. */
+/** Returns the stored config entries of a kind by case-folded name, or the error that prevented reading them. */
 export async function readStoredEntries(
   { entryKind }: Pick<CustomResourceKind, 'entryKind'>,
   { primaryDatacenter }: EntryDatacenters,
@@ -98,65 +109,99 @@ export async function readStoredEntries(
     const question = { path: `/v1/config/${entryKind}`, kind: listOf(any) }
     const found = await client.get(question, { query: { dc: primaryDatacenter } })
     const entries = found.map((entry) => normalizeEntry(entryFromValue(entry)))
-    return new Map(entries.map((entry) => [nameOf(entry), entry]))
+    return new Map(entries.map((entry) => [foldCase(nameOf(entry)), entry]))
   } catch (error) {
     if (error instanceof HanseError) return error
     throw error
   }
 }
 
-async function reconcileEntry(kind: CustomResourceKind, object: CustomObject, round: ReconcileContext): Promise<void> {
-  const { place, dependencies, held, owners } = round
+/**
+ * @param abandoned - the stored entries that the resource wrote and that no resource owns any longer
+ * @returns whether one of those is still waiting to be deleted
+ */
+async function reconcileResource(
+  claim: Claim,
+  abandoned: readonly ConfigEntry[],
+  round: ReconcileContext,
+): Promise<boolean> {
+  const { kind, place, dependencies, held } = round
+  const { object, rejection } = claim
   try {
-    const name = entryNameOf(kind, object)
-    const owner = owners.get(name)
-    // A custom resource that was synced once still owns its config entry, even if a later Hanse version rejects the
-    // resource's spec. Deleting the resource must then still delete the entry.
-    const hasEntry = object.metadata.finalizers?.includes(FINALIZER) === true
     if (isDeleted(object)) {
-      if (!hasEntry) return
+      if (!hasFinalizer(object)) return false
       if (held instanceof HanseError) throw held
-      const there = held.get(name)
-      if (owner === undefined && there !== undefined && isManagedByThisCluster(there, place))
-        await removeEntry(there, place, dependencies.client)
-      return await removeFinalizer(kind, object, dependencies)
+      for (const entry of abandoned) await removeEntry(entry, place, dependencies.client)
+      await removeFinalizer(kind, object, dependencies)
+      return false
     }
-    if (hasEntry && owner === undefined) owners.set(name, object)
-    const entry = entryFor(kind, object, place)
+    // A rejected resource keeps the entries that it wrote earlier, because traffic may depend on them.
+    if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
     if (held instanceof HanseError) throw held
-    const there = held.get(name)
-    if (owner !== undefined) {
-      const { namespace = '', name } = owner.metadata
-      throw new NotSyncedError(
-        'DuplicateError',
-        `the older ${kind.kind} "${namespace}/${name}" defines the same config entry`,
-      )
-    }
-    owners.set(name, object)
-    await addFinalizer(kind, object, dependencies.api)
-    if (there === undefined || entryHash(there) !== entryHash(entry)) {
-      if (there !== undefined) assertOwned(there, object, place)
-      await writeEntry(entry, there, place, dependencies.client)
-    }
-    await updateStatus(kind, object, synced(dependencies.clock), dependencies)
+    await writeEntries(claim, held, round)
+    // The old entries go only now that their replacements are stored.
+    const kept: string[] = []
+    for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, object, round)))
+    await updateStatus(kind, object, synced([...claim.warnings, ...kept], dependencies.clock), dependencies)
+    return kept.length > 0
   } catch (error) {
     await updateStatus(kind, object, notSynced(error, dependencies.clock), dependencies)
     // Errors that need user action are not retried until the object changes.
     if (!(error instanceof NotSyncedError)) throw error
+    return false
   }
 }
 
-/** @throws NotSyncedError */
-function entryFor(kind: CustomResourceKind, object: CustomObject, { datacenter }: EntryDatacenters): ConfigEntry {
-  const { name } = object.metadata
-  try {
-    if (kind.onlyName !== undefined && name !== kind.onlyName) {
-      throw new NotSyncedError('InvalidSpecError', `metadata.name: must be "${kind.onlyName}"`)
+/** Writes a resource's entries. A failure for one does not stop the other. */
+async function writeEntries(
+  claim: Claim,
+  held: ReadonlyMap<string, ConfigEntry>,
+  round: ReconcileContext,
+): Promise<void> {
+  const { kind, place, dependencies, claims } = round
+  const { object, entries } = claim
+  if (entries.some(({ name }) => claims.ownerOf(name) === claim)) await addFinalizer(kind, object, dependencies.api)
+  const write = async ({ name, entry, isAlias }: DesiredEntry) => {
+    const owner = claims.ownerOf(name)
+    if (entry === undefined || owner === undefined) return
+    if (owner !== claim) {
+      if (isAlias && entries.length > 1) return
+      const message = `the older ${kind.kind} "${resourceKey(owner)}" defines the same config entry`
+      throw new NotSyncedError('DuplicateError', message)
     }
-    return entryOf(kind, object, datacenter)
+    const there = held.get(foldCase(name))
+    if (there !== undefined && entryHash(there) === entryHash(entry)) return
+    if (there !== undefined) assertOwned(there, object, place)
+    await writeEntry(entry, there, place, dependencies.client)
+  }
+  const failures: unknown[] = []
+  for (const desired of entries) await write(desired).catch((error: unknown) => failures.push(error))
+  // A transient error comes first, because only that is retried.
+  if (failures.length > 0) throw failures.find((error) => !(error instanceof NotSyncedError)) ?? failures[0]
+}
+
+/**
+ * Deletes an entry that a resource wrote under its earlier name. The servers refuse that while other entries depend on
+ * it, so repeated attempts delete the entries of all kinds in a valid order.
+ *
+ * @returns why the entry is kept for now; empty if it is deleted
+ */
+async function removeReplacedEntry(
+  entry: ConfigEntry,
+  object: CustomObject,
+  { kind, place, dependencies: { client } }: ReconcileContext,
+): Promise<readonly string[]> {
+  const name = nameOf(entry)
+  const kept = (reason: string) => [`the old config entry "${name}" is not deleted yet: ${reason}`]
+  try {
+    const isFlatName = foldCase(name) === foldCase(entryNameOf(kind, object)) && name !== '*'
+    const datacenter = isFlatName ? await datacenterUsingFlatName(name, client) : undefined
+    if (datacenter !== undefined) return kept(`pods in datacenter "${datacenter}" are still registered under that name`)
+    await removeEntry(entry, place, client)
+    return []
   } catch (error) {
-    if (error instanceof NotSyncedError) throw error
-    throw new NotSyncedError('InvalidSpecError', messageOf(error))
+    if (!(error instanceof HanseError)) throw error
+    return kept(messageOf(error))
   }
 }
 
@@ -218,10 +263,10 @@ async function removeFinalizer(
 
 type NewCondition = Pick<Condition, 'status' | 'reason' | 'message'> & { readonly now: string }
 
-const synced = (clock: Clock): NewCondition => ({
+const synced = (notes: readonly string[], clock: Clock): NewCondition => ({
   status: 'True',
   reason: '',
-  message: '',
+  message: notes.slice(0, MAX_STATUS_NOTES).join('; '),
   now: kubeTime(clock.wallMs()),
 })
 const notSynced = (error: unknown, clock: Clock): NewCondition => ({
@@ -259,15 +304,4 @@ async function updateStatus(
     },
     'status',
   )
-}
-
-const isDeleted = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
-
-/**
- * Sorts custom resources oldest first, with those being deleted last. The first resource with a given name owns the
- * config entry; later resources are reported as duplicates.
- */
-function byAge(a: CustomObject, b: CustomObject): number {
-  if (isDeleted(a) !== isDeleted(b)) return isDeleted(a) ? 1 : -1
-  return (a.metadata.creationTimestamp ?? '') < (b.metadata.creationTimestamp ?? '') ? -1 : 1
 }

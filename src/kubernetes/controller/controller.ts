@@ -7,13 +7,14 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Logger, type Random, uuid } from '#base'
+import { type Clock, type Logger, type Random, sleep, uuid } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
+import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
@@ -46,6 +47,7 @@ import { type ControllerSettings, isSecondary, type SecretKey } from './settings
 import { podsBlockingRollout } from './stuck-rollout.ts'
 
 const SECOND_MS = 1_000
+const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
 const MINUTE_MS = 60 * SECOND_MS
 const HOUR_MS = 60 * MINUTE_MS
 /** The key of the CA certificate in a federation secret. */
@@ -307,7 +309,9 @@ class Leader {
   #startCustomResourceTasks(): void {
     const { datacenter, primaryDatacenter } = this.#options.settings
     const place = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
+    const naming = namingOf(this.#options.settings)
     for (const kind of CUSTOM_RESOURCES) {
+      let isRecheckScheduled = false
       const repeatFilter = new RepeatFilter(this.#tasks.dependencies.clock)
       const onChange = () => task.trigger()
       const objects = new Informer<CustomObject>({ resource: kind, onChange }, this.#tasks.dependencies)
@@ -315,11 +319,16 @@ class Leader {
         await objects.ready
         if (objects.all.length === 0) return
         await this.#tasks.globalAclReady.promise
-        await reconcileConfigEntries(kind, objects.all, place, {
-          ...this.#tasks.dependencies,
-          repeatFilter,
-          client: this.#tasks.servers.as('global'),
-        })
+        const dependencies = { ...this.#tasks.dependencies, repeatFilter, client: this.#tasks.servers.as('global') }
+        const isWaiting = await reconcileConfigEntries(kind, objects.all, place, dependencies, naming)
+        if (!isWaiting || isRecheckScheduled) return
+        // No Kubernetes event signals that an old entry has become unused.
+        isRecheckScheduled = true
+        const recheck = () => {
+          isRecheckScheduled = false
+          task.trigger()
+        }
+        void sleep(dependencies.clock, OLD_ENTRY_RECHECK_MS, dependencies.signal).then(recheck, () => undefined)
       })
     }
   }

@@ -9,20 +9,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { type Logger, messageOf } from '#base'
-import { type ConfigEntry, configEntryName, type PemPair } from '#codec'
-import { newEnvoyProblem } from '#mesh'
+import type { PemPair } from '#codec'
 import { LimitedLog, listenOn } from '#net'
-import {
-  CUSTOM_RESOURCES,
-  type CustomObject,
-  type CustomResourceKind,
-  entryNameOf,
-  entryOf,
-} from '../definitions/custom-resources.ts'
+import type { CustomObject } from '../definitions/custom-resources.ts'
+import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
 import { type AdmissionResponse, admitEphemeralContainers } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
-import { FINALIZER } from './config-entries.ts'
 import { InFlightReviews } from './in-flight-reviews.ts'
+import { reviewCustomResource } from './resource-review.ts'
 
 /** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -34,6 +28,7 @@ interface Review {
     readonly uid: string
     readonly kind: { readonly kind: string }
     readonly operation: string
+    readonly namespace?: string
     readonly object: CustomObject | null
     /** The previous version of the object, if the request is an update. */
     readonly oldObject?: CustomObject | null
@@ -51,60 +46,14 @@ interface PodReview {
   }
 }
 
-/**
- * Validates a custom resource and returns the reason to reject it, if any.
- *
- * @param before - the previous version, for updates
- */
-export function validateCustomResource(
-  kindName: string,
-  object: CustomObject,
-  datacenter: string,
-  before?: CustomObject | null,
-): string | undefined {
-  const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName)
-  if (kind === undefined) return `unknown kind "${kindName}"`
-  const { name } = object.metadata
-  if (kind.onlyName !== undefined && name !== kind.onlyName) {
-    return `${kind.kind} resource name must be "${kind.onlyName}"`
-  }
-  try {
-    const written = entryOf(kind, object, datacenter)
-    const problem = newEnvoyProblem(written, before ? validEntryOf(kind, before, datacenter) : undefined, datacenter)
-    if (problem !== undefined) return problem
-    const entry = configEntryName(written)
-    const old = before ? writtenNameOf(kind, before, datacenter) : entry
-    if (old === undefined || old === entry) return undefined
-    // Changing the destination would rename the config entry. The old entry would then stay in effect, with no custom
-    // resource that owns it.
-    return `spec.destination.name: cannot change from "${old}" to "${entry}": delete this object and create a new one`
-  } catch (error) {
-    return messageOf(error)
-  }
-}
-
-/** @returns undefined for an object that was never synced to an entry */
-function writtenNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
-  // An earlier Hanse version may have accepted and synced a spec that this version rejects.
-  if (object.metadata.finalizers?.includes(FINALIZER)) return entryNameOf(kind, object)
-  const entry = validEntryOf(kind, object, datacenter)
-  return entry && configEntryName(entry)
-}
-
-function validEntryOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): ConfigEntry | undefined {
-  try {
-    return entryOf(kind, object, datacenter)
-  } catch {
-    return undefined
-  }
-}
-
 /** Handles the admission review of a pod. */
 export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionResponse | Promise<AdmissionResponse>
 
 interface WebhookOptions {
   readonly port: number
   readonly datacenter: string
+  /** Flat by default. */
+  readonly naming?: Naming
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmission | undefined
@@ -197,14 +146,14 @@ export class Webhook {
   #review(text: string): object {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
     if (request === undefined) throw new Error('the review has no request')
-    const { uid, kind, object, oldObject } = request
-    const isDeleted = object === null || object.metadata.deletionTimestamp !== undefined
-    const rejection = isDeleted
-      ? undefined
-      : validateCustomResource(kind.kind, object, this.#options.datacenter, oldObject)
-    const result =
-      rejection === undefined ? { allowed: true } : { allowed: false, status: { code: 422, message: rejection } }
-    return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
+    const { uid, kind, namespace, object, oldObject } = request
+    const { datacenter, naming = FLAT_NAMING } = this.#options
+    const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
+    if (object === null || object.metadata.deletionTimestamp !== undefined) return response({ allowed: true })
+    const placed = namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
+    const { rejection, warnings } = reviewCustomResource(kind.kind, placed, oldObject, datacenter, naming)
+    if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
+    return response({ allowed: true, ...(warnings.length > 0 ? { warnings } : {}) })
   }
 }
 

@@ -52,7 +52,10 @@ const ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
  * for one partition would apply to all partitions.
  */
 const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
-const TENANCY_FIELD = { type: 'string', description: 'There is only "default"' }
+const TENANCY_FIELDS = {
+  namespace: { type: 'string', description: 'The namespace of the service. Requires global.enableConsulNamespaces' },
+  partition: { type: 'string', description: 'There is only "default"' },
+}
 
 /**
  * Converts a field name to its spelling in Consul's CRDs: "MeshGateway" → "meshGateway", "TLS" → "tls", "CAFile" →
@@ -85,7 +88,7 @@ function objectSchema(
     const schema = words === undefined ? schemaOf(kind, field) : { type: 'string', enum: ['', ...words] }
     return [[specName(kind.traits?.jsonName ?? field), schema]]
   })
-  const places = TENANCY_LISTS.has(name) ? { namespace: TENANCY_FIELD, partition: TENANCY_FIELD } : {}
+  const places = TENANCY_LISTS.has(name) ? TENANCY_FIELDS : {}
   return { type: 'object', properties: { ...places, ...Object.fromEntries(properties) } }
 }
 
@@ -94,7 +97,7 @@ function specSchema({ entryKind }: CustomResourceKind): Schema {
   if (entryKind !== 'service-intentions') return { ...rest, properties }
   const destination = {
     type: 'object',
-    properties: { name: { type: 'string' }, namespace: TENANCY_FIELD, partition: TENANCY_FIELD },
+    properties: { name: { type: 'string' }, ...TENANCY_FIELDS },
   }
   return { ...rest, properties: { destination, ...(typeof properties === 'object' ? properties : {}) } }
 }

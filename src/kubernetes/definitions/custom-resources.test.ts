@@ -3,9 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { validateCustomResource } from '../controller/webhook.ts'
+import { reviewCustomResource } from '../controller/resource-review.ts'
 import { crdManifest, specName } from './crd-manifests.ts'
-import { CUSTOM_RESOURCES, type CustomResourceKind, entryOf } from './custom-resources.ts'
+import { CUSTOM_RESOURCES, type CustomObject, type CustomResourceKind, entryOf } from './custom-resources.ts'
+import { FLAT_NAMING } from './naming.ts'
+
+const validateCustomResource = (kind: string, object: CustomObject, datacenter: string, before?: CustomObject) =>
+  reviewCustomResource(kind, object, before, datacenter, FLAT_NAMING).rejection
 
 function kindOf(name: string): CustomResourceKind {
   const kind = CUSTOM_RESOURCES.find((each) => each.kind === name)
@@ -83,7 +87,7 @@ test('every custom resource accepts a valid spec', () => {
   }
 })
 
-test('validateCustomResource() reports an invalid field or name', () => {
+test('the webhook reports an invalid field or name', () => {
   const refused = (kind: string, name: string, spec: object) =>
     validateCustomResource(kind, { metadata: { name }, spec: { ...spec } }, 'dc1')
   assert.match(refused('ServiceDefaults', 'api', { protocl: 'http' }) ?? '', /protocl/)
@@ -93,7 +97,7 @@ test('validateCustomResource() reports an invalid field or name', () => {
   assert.match(refused('Pod', 'x', {}) ?? '', /unknown kind/)
 })
 
-test('validateCustomResource() rejects values that Envoy would reject, unless the object already had them', () => {
+test('the webhook rejects values that Envoy would reject, unless the object already had them', () => {
   const router = { metadata: { name: 'api' }, spec: { routes: [{ match: { http: { pathRegex: '*.php' } } }] } }
   assert.match(validateCustomResource('ServiceRouter', router, 'dc1') ?? '', /PathRegex "\*.php" is not a valid RE2/)
   assert.equal(validateCustomResource('ServiceRouter', router, 'dc1', router), undefined)
@@ -119,7 +123,7 @@ test('a rule for an unsupported namespace or partition is rejected instead of ap
   assert.ok(sources?.items?.properties['partition'])
 })
 
-test('validateCustomResource() rejects changing the destination of intentions, which would leave the old ones in effect', () => {
+test('the webhook rejects changing the destination of intentions, which would leave the old ones in effect', () => {
   const intentions = (name: string, action = 'allow') => ({
     metadata: { name: 'web' },
     spec: { destination: { name }, sources: [{ name: 'web', action }] },
@@ -170,4 +174,14 @@ test('every CRD has the printer columns that the guide shows, and the names that
     ...['proxydefaults', 'meshes', 'servicedefaults', 'serviceresolvers', 'servicerouters', 'servicesplitters'],
     ...['serviceintentions', 'exportedservices', 'ingressgateways', 'terminatinggateways'],
   ])
+})
+
+test('the protocol of ProxyDefaults becomes config.protocol, unless that is set', () => {
+  const protocolOf = (spec: NonNullable<CustomObject['spec']>) => {
+    const entry = entryOf(kindOf('ProxyDefaults'), { metadata: { name: 'global' }, spec }, 'dc1')
+    return entry.Kind === 'proxy-defaults' && [entry.Protocol, entry.Config?.['protocol']]
+  }
+  assert.deepEqual(protocolOf({ protocol: 'http' }), ['http', 'http'])
+  assert.deepEqual(protocolOf({ protocol: 'http', config: { protocol: 'grpc' } }), ['grpc', 'grpc'])
+  assert.deepEqual(protocolOf({ protocol: '' }), ['', undefined])
 })

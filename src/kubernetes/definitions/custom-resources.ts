@@ -90,16 +90,24 @@ export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata,
   return isNamed ? String(destination.name) : metadata.name
 }
 
+/** The servers read the default protocol only from `config.protocol`, which takes precedence if both are set. */
+function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['spec']>): object {
+  const config = rest['config'] ?? {}
+  return protocol && typeof config === 'object' ? { ...rest, config: { protocol, ...config } } : rest
+}
+
 /**
  * Converts an object to a validated config entry.
  *
  * @param datacenter - the datacenter of the object's cluster
+ * @param name - the entry's name, if it is not the name that the object gives
  * @throws HanseError ENTRY_DECODE, ENTRY_INVALID, PLACE_MISSING naming the field
  */
 export function entryOf(
   kind: CustomResourceKind,
   { metadata, spec = {} }: CustomObject,
   datacenter: string,
+  name?: string,
 ): ConfigEntry {
   const { destination, ...rest } = spec
   const isIntentions = kind.entryKind === 'service-intentions'
@@ -108,9 +116,9 @@ export function entryOf(
   // apply to that service name in all namespaces.
   if (isIntentions) for (const key of Object.keys(destination ?? {})) isDefaultTenancyField(spec, `destination.${key}`)
   const value = {
-    ...(isIntentions ? rest : spec),
+    ...(isIntentions ? rest : kind.entryKind === 'proxy-defaults' ? withProtocolInConfig(spec) : spec),
     Kind: kind.entryKind,
-    ...(kind.entryKind === NAMELESS ? {} : { Name: named ? destination.name : metadata.name }),
+    ...(kind.entryKind === NAMELESS ? {} : { Name: name ?? (named ? destination.name : metadata.name) }),
     Meta: { [SOURCE_META]: KUBERNETES_SOURCE, [DATACENTER_META]: datacenter },
   }
   const entry = normalizeEntry(entryFromValue(value, (key) => isDefaultTenancyField(spec, key)))

@@ -164,7 +164,7 @@ export function fallbackListenerOf(plan: ListenerPlan, all: readonly ListenerPla
 }
 
 /** Builds the `Listeners` field of the config entry. */
-export function entryListeners(all: readonly ListenerPlan[]): readonly object[] {
+export function apiGatewayListenerFields(all: readonly ListenerPlan[]): readonly object[] {
   const hosts = new Set<string>()
   return all.flatMap((plan) => {
     const { name, hostname = '', port } = plan.listener

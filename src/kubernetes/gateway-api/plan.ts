@@ -10,10 +10,10 @@ import type { ConfigEntry } from '#codec'
 import { entryFromValue, entryHash, hostnameCovers, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import { DATACENTER_META, KUBERNETES_SOURCE, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
+import { type BackendObjects, type BackendResolver, backendResolver, gatewayNamespaceProblem } from './backends.ts'
 import {
+  apiGatewayListenerFields,
   type CertificateObjects,
-  entryListeners,
   fallbackListenerOf,
   type ListenerPlan,
   permittedSecrets,
@@ -108,7 +108,10 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
     const { name } = gateway.metadata
     const isTaken = owners.has(name)
-    const rejection = objects.rejectionReason(gateway)
+    const { naming } = objects
+    const misplaced =
+      naming?.mode === 'qualified' ? gatewayNamespaceProblem(gateway.metadata.namespace ?? '', naming) : undefined
+    const rejection = objects.rejectionReason(gateway) ?? misplaced
     // A rejected Gateway does not reserve its name.
     if (rejection === undefined) owners.add(name)
     const problem =
@@ -170,7 +173,7 @@ function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: G
     }
     const made = assertEnvoyAccepts(
       gateway,
-      entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects),
+      entry('api-gateway', name, { Listeners: apiGatewayListenerFields(listeners) }, objects),
       objects,
     )
     return { ...plan, reason: 'Invalid', problem: undefined, entry: made }

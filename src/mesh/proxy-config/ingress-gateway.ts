@@ -6,6 +6,7 @@
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
+import { splitQualifiedName } from '../namespaces.ts'
 import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
 import { wildcardAddress } from './public-listener.ts'
@@ -74,7 +75,13 @@ function servicesOf(
 }
 
 const domainsFor = (name: string, { Hosts }: Service, port: number) =>
-  domainsOf(Hosts?.length ? Hosts : [`${name}.ingress.*`], port)
+  domainsOf(Hosts?.length ? Hosts : defaultHosts(name), port)
+
+/** A service in a namespace is also served under its namespaced DNS name, such as `api.ingress.shop.ns.consul`. */
+function defaultHosts(service: string): readonly string[] {
+  const { namespace, name } = splitQualifiedName(service)
+  return [`${service}.ingress.*`, ...(name === service ? [] : [`${name}.ingress.${namespace}.ns.*`])]
+}
 
 const hostOf = (Name: string, Domains: readonly string[], Upstream: string, settings: Service | null): IngressHost => ({
   ...{ Name, Domains, Upstream },

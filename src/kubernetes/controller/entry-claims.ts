@@ -1,0 +1,72 @@
+/**
+ * Decides which of a kind's custom resources owns each config entry, and which resource wrote a stored entry. No I/O.
+ */
+import { foldCase } from '#base'
+import { type ConfigEntry, configEntryName } from '#codec'
+import type { KubeObject } from '../api/kube-api.ts'
+import { type CustomObject, type CustomResourceKind, entryNameOf, GROUP } from '../definitions/custom-resources.ts'
+import { type DesiredEntries, desiredEntries, RESOURCE_META, resourceKey } from '../definitions/desired-entries.ts'
+import type { Naming } from '../definitions/naming.ts'
+
+export const FINALIZER = `finalizers.${GROUP}`
+
+/** A custom resource and the entries that it stands for. */
+export interface Claim extends DesiredEntries {
+  readonly object: CustomObject
+}
+
+export const isDeleted = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
+export const hasFinalizer = ({ metadata }: KubeObject): boolean => metadata.finalizers?.includes(FINALIZER) === true
+
+/** Sorts custom resources oldest first, with those being deleted last. */
+function byAge(a: CustomObject, b: CustomObject): number {
+  if (isDeleted(a) !== isDeleted(b)) return isDeleted(a) ? 1 : -1
+  const keyOf = (object: CustomObject) =>
+    `${object.metadata.creationTimestamp ?? ''} ${Number(!hasFinalizer(object))} ${resourceKey({ object })}`
+  return keyOf(a) < keyOf(b) ? -1 : 1
+}
+
+export class EntryClaims {
+  /** Oldest first, with the resources that are being deleted last. */
+  readonly all: readonly Claim[]
+  readonly #owners = new Map<string, Claim>()
+  readonly #byKey = new Map<string, Claim>()
+  readonly #byFlatName = new Map<string, Claim>()
+
+  constructor(kind: CustomResourceKind, objects: readonly CustomObject[], datacenter: string, naming: Naming) {
+    this.all = objects
+      .toSorted(byAge)
+      .map((object) => ({ object, ...desiredEntries({ kind, object }, datacenter, naming) }))
+    const live = this.all.filter(({ object }) => !isDeleted(object))
+    for (const claim of this.all) this.#byKey.set(resourceKey(claim), claim)
+    // A rejected resource comes first, so that a valid one with the same flat name cannot delete the entry it keeps.
+    for (const claim of [...live.filter(({ rejection }) => rejection !== undefined), ...this.all].reverse()) {
+      if (hasFinalizer(claim.object)) this.#byFlatName.set(foldCase(entryNameOf(kind, claim.object)), claim)
+    }
+    const wanted = live.flatMap((claim) => claim.entries.map((desired) => ({ claim, ...desired })))
+    // The oldest resource wins, but an alias yields to the service of that name in the `default` namespace.
+    for (const { claim, name, entry } of wanted.sort((a, b) => Number(a.isAlias) - Number(b.isAlias))) {
+      // A resource that was synced once still owns its entry, even if a later Hanse version rejects its spec.
+      if (entry === undefined && !hasFinalizer(claim.object)) continue
+      if (!this.#owners.has(foldCase(name))) this.#owners.set(foldCase(name), claim)
+    }
+  }
+
+  /** The resource that may write the entry with this name. */
+  ownerOf(name: string): Claim | undefined {
+    return this.#owners.get(foldCase(name))
+  }
+
+  /** Groups the stored entries that no resource owns any longer by the resource that wrote them, if it still exists. */
+  abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<Claim | undefined, readonly ConfigEntry[]> {
+    const unowned = stored.filter((entry) => this.ownerOf(configEntryName(entry)) === undefined)
+    return Map.groupBy(unowned, (entry) => {
+      const key = entry.Meta?.[RESOURCE_META]
+      const name = foldCase(configEntryName(entry))
+      if (key === undefined) return this.#byFlatName.get(name)
+      // A successor may be deleted before it could overwrite the entry of a resource that is gone.
+      const isSuccessor = ({ entries }: Claim) => entries.some((desired) => foldCase(desired.name) === name)
+      return this.#byKey.get(key) ?? this.all.find((claim) => isDeleted(claim.object) && isSuccessor(claim))
+    })
+  }
+}

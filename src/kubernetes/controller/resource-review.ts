@@ -1,0 +1,49 @@
+/**
+ * The validating webhook's decision on a custom resource. No I/O.
+ */
+import { newEnvoyProblem } from '#mesh'
+import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
+import { type DesiredEntries, desiredEntries } from '../definitions/desired-entries.ts'
+import type { Naming } from '../definitions/naming.ts'
+import { hasFinalizer } from './entry-claims.ts'
+
+/** The Kubernetes API server truncates a long list of warnings anyway. */
+const MAX_WARNINGS = 10
+
+/**
+ * Validates a custom resource. Returns the reason to reject it, if any, and the warnings for kubectl to print.
+ *
+ * @param before - the previous version, for updates
+ */
+export function reviewCustomResource(
+  kindName: string,
+  object: CustomObject,
+  before: CustomObject | null | undefined,
+  datacenter: string,
+  naming: Naming,
+): Omit<DesiredEntries, 'entries'> {
+  const rejected = (rejection: string) => ({ rejection, warnings: [] })
+  const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName)
+  if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
+  if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
+    return rejected(`${kind.kind} resource name must be "${kind.onlyName}"`)
+  }
+  const { entries, rejection, warnings } = desiredEntries({ kind, object }, datacenter, naming)
+  if (rejection !== undefined) return rejected(rejection)
+  const earlier = before ? desiredEntries({ kind, object: before }, datacenter, naming).entries : []
+  for (const { name, entry } of entries) {
+    const problem = entry && newEnvoyProblem(entry, earlier.find((each) => each.name === name)?.entry, datacenter)
+    if (problem !== undefined) return rejected(problem)
+  }
+  const [old] = earlier
+  const [next] = entries
+  // An earlier Hanse version may have accepted and synced a spec that this version rejects.
+  const wasWritten = before && old && (old.entry !== undefined || hasFinalizer(before))
+  // With flat names, only its name ties an entry to its resource. After a rename, the old entry would stay in effect.
+  if (naming.mode === 'flat' && wasWritten && old.name !== next?.name) {
+    return rejected(
+      `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,
+    )
+  }
+  return { rejection: undefined, warnings: warnings.slice(0, MAX_WARNINGS) }
+}

@@ -1,0 +1,201 @@
+/**
+ * Computes the config entries that a custom resource stands for: one with flat or qualified names, or both during a
+ * migration. The controller and the validating webhook share this, so they apply the same rules. No I/O.
+ */
+import { foldCase, messageOf } from '#base'
+import type { ConfigEntry } from '#codec'
+import { DEFAULT_NAMESPACE, isL7Protocol } from '#mesh'
+import { entryNameOf, entryOf } from './custom-resources.ts'
+import {
+  type CustomResource,
+  impliedNamespace,
+  isIntentions,
+  namespaceOf,
+  qualifiedEntryName,
+  qualifiedReference,
+  subjectOf,
+} from './namespace-rules.ts'
+import { isReservedName, type Naming } from './naming.ts'
+import {
+  isSpec,
+  referenceIn,
+  referencesOf,
+  rewriteReferences,
+  type ServiceReference,
+  type Spec,
+} from './service-references.ts'
+
+/** Meta key with the `namespace/name` of an entry's resource. With flat names, the entry's name identifies it. */
+export const RESOURCE_META = 'hanse/kubernetes-resource'
+
+export const resourceKey = ({ object }: Pick<CustomResource, 'object'>): string =>
+  `${namespaceOf(object)}/${object.metadata.name}`
+
+export interface DesiredEntry {
+  readonly name: string
+  /** Undefined if the spec is invalid. */
+  readonly entry: ConfigEntry | undefined
+  /** Whether the entry exists only for callers that still use flat names after the `switch` step. */
+  readonly isAlias: boolean
+}
+
+export interface DesiredEntries {
+  readonly entries: readonly DesiredEntry[]
+  /** Why the resource yields no valid entry. */
+  readonly rejection: string | undefined
+  /** Problems that do not prevent the resource from taking effect now. */
+  readonly warnings: readonly string[]
+}
+
+/** One form of a resource. It has no name if the resource may not write it. */
+interface Form {
+  readonly name?: string
+  readonly entry?: ConfigEntry
+  readonly problem?: string
+}
+
+export function desiredEntries(resource: CustomResource, datacenter: string, naming: Naming): DesiredEntries {
+  const { kind, object } = resource
+  const formOf = (nameOf: () => string, specOf: () => Spec): Form => {
+    let name: string | undefined
+    try {
+      name = nameOf()
+      if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
+        return { name, problem: `metadata.name: must be "${kind.onlyName}"` }
+      }
+      if (naming.mode === 'flat') return { name, entry: entryOf(kind, object, datacenter) }
+      const entry = entryOf(kind, renamedObject(resource, name, specOf()), datacenter, name)
+      return { name, entry: { ...entry, Meta: { ...entry.Meta, [RESOURCE_META]: resourceKey(resource) } } }
+    } catch (error) {
+      return { ...(name === undefined ? {} : { name }), problem: messageOf(error) }
+    }
+  }
+  const flatForm = () =>
+    formOf(
+      () => entryNameOf(kind, object),
+      () => migrationSpec(resource, naming, 'flat'),
+    )
+  const qualifiedForm = (specOf: () => Spec) => formOf(() => qualifiedEntryName(resource, naming), specOf)
+  if (naming.mode === 'flat') return onlyForm(flatForm(), [])
+  const warnings = referenceWarnings(resource, naming)
+  if (naming.mode === 'qualified')
+    return onlyForm(
+      qualifiedForm(() => qualifiedSpec(resource, naming)),
+      warnings,
+    )
+  const qualified = qualifiedForm(() => migrationSpec(resource, naming, 'qualified'))
+  if (isIntentions(kind) && !hasFlatForm(subjectOf(resource))) return onlyForm(qualified, warnings)
+  return bothForms(flatForm(), qualified, naming, warnings)
+}
+
+const desired = ({ name, entry }: Form, isAlias = false): readonly DesiredEntry[] =>
+  name === undefined ? [] : [{ name, entry, isAlias }]
+
+const onlyForm = (form: Form, warnings: readonly string[]): DesiredEntries => ({
+  entries: desired(form),
+  rejection: form.problem,
+  warnings,
+})
+
+function bothForms(flat: Form, qualified: Form, { mode }: Naming, warnings: readonly string[]): DesiredEntries {
+  const [inUse, other] = mode === 'prepare' ? [flat, qualified] : [qualified, flat]
+  const isOneEntry = qualified.name !== undefined && foldCase(qualified.name) === foldCase(flat.name ?? '')
+  return {
+    // The flat entry is the older one. The servers reject a new destination address in it once a newer entry has that.
+    entries: isOneEntry
+      ? desired(inUse.entry ? inUse : other)
+      : [...desired(flat, mode === 'switch'), ...desired(qualified)],
+    rejection: flat.entry || qualified.entry ? undefined : inUse.problem,
+    warnings: [
+      ...(qualified.problem === undefined ? [] : [`this resource applies only to flat names: ${qualified.problem}`]),
+      ...(flat.problem === undefined ? [] : [`this resource applies only to qualified names: ${flat.problem}`]),
+      ...warnings,
+    ],
+  }
+}
+
+/** Returns the object with a rewritten spec, in which an intention's destination is the entry's name. */
+function renamedObject({ kind, object }: CustomResource, name: string, spec: Spec): CustomResource['object'] {
+  const { destination } = spec
+  if (!isIntentions(kind) || !isSpec(destination)) return { ...object, spec }
+  return { ...object, spec: { ...spec, destination: referenceIn(destination, 'name', '').renamed(name) } }
+}
+
+const qualifiedSpec = (resource: CustomResource, naming: Naming): Spec =>
+  rewriteReferences(resource.kind.entryKind, resource.object.spec ?? {}, (reference) => [
+    reference.renamed(qualifiedReference(reference, resource, naming)),
+  ])
+
+/** A flat name cannot express "all of namespace X". Dropping the namespace would extend the rule to all services. */
+const hasFlatForm = ({ name, namespace }: Pick<ServiceReference, 'name' | 'namespace'>): boolean =>
+  name !== '*' || ['', '*', DEFAULT_NAMESPACE].includes(namespace)
+
+/** Rewrites a spec for one of the two entries that a resource has during a migration. */
+function migrationSpec(resource: CustomResource, naming: Naming, form: 'flat' | 'qualified'): Spec {
+  const { entryKind } = resource.kind
+  const spec = resource.object.spec ?? {}
+  const bothNames = (reference: ServiceReference): readonly Spec[] => {
+    const names = hasFlatForm(reference) ? [reference.name] : []
+    try {
+      names.push(qualifiedReference(reference, resource, naming))
+    } catch (error) {
+      // The qualified form reports the problem, and the flat entry keeps working.
+      if (form === 'qualified' || names.length === 0) throw error
+    }
+    return [...new Set(names)].map(reference.renamed)
+  }
+  // Callers of both kinds reach the same destinations and terminating gateways, so these entries list both names.
+  if (entryKind === 'service-intentions' || entryKind === 'terminating-gateway') {
+    const both = rewriteReferences(entryKind, spec, bothNames)
+    const key = entryKind === 'service-intentions' ? 'sources' : 'services'
+    return Array.isArray(both[key]) ? { ...both, [key]: withoutDuplicates(both[key]) } : both
+  }
+  if (form === 'flat') return rewriteReferences(entryKind, spec, (reference) => [reference.renamed(reference.name)])
+  return entryKind === 'ingress-gateway' ? ingressSpecWithFlatHosts(resource, naming) : qualifiedSpec(resource, naming)
+}
+
+/** Services of several namespaces can share a flat name. The most restrictive of their rules then applies to it. */
+function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
+  const strictness = ({ action, permissions }: Spec) => (action === 'deny' ? 2 : Array.isArray(permissions) ? 1 : 0)
+  const kept = new Map<unknown, unknown>()
+  for (const item of items) {
+    if (!isSpec(item)) continue
+    const key = foldCase(JSON.stringify([item['name'], item['peer'] ?? '', item['datacenter'] ?? '']))
+    const other = kept.get(key)
+    if (!isSpec(other) || strictness(item) > strictness(other)) kept.set(key, item)
+  }
+  return [...kept.values()]
+}
+
+/** A service's default host changes with its name. Clients may use either until the migration ends. */
+function ingressSpecWithFlatHosts(resource: CustomResource, naming: Naming): Spec {
+  const spec = resource.object.spec ?? {}
+  const listeners: readonly unknown[] = Array.isArray(spec['listeners']) ? spec['listeners'] : []
+  const isL7 = listeners.map((each) => isSpec(each) && isL7Protocol(String(each['protocol']).toLowerCase()))
+  const listenerOf = ({ field }: ServiceReference) => Number(/\d+/.exec(field)?.[0])
+  const hostKeyOf = (reference: ServiceReference) => `${listenerOf(reference)} ${foldCase(reference.name)}`
+  const byHost = Map.groupBy(referencesOf('ingress-gateway', spec), hostKeyOf)
+  return rewriteReferences('ingress-gateway', spec, (reference) => {
+    const name = qualifiedReference(reference, resource, naming)
+    const { hosts } = reference.rest
+    const usesDefault = isL7[listenerOf(reference)] && !(Array.isArray(hosts) && hosts.length > 0)
+    const keepsHost = usesDefault && name !== reference.name && byHost.get(hostKeyOf(reference))?.length === 1
+    const defaults = [reference.name, name].map((each) => `${each}.ingress.*`)
+    return [{ ...reference.renamed(name), ...(keepsHost ? { hosts: defaults } : {}) }]
+  })
+}
+
+/** Warns of references that are valid, but probably do not mean what their author expects. */
+function referenceWarnings(resource: CustomResource, naming: Naming): readonly string[] {
+  const implied = impliedNamespace(resource)
+  const impliesGateways = implied === DEFAULT_NAMESPACE || implied === naming.releaseNamespace
+  return referencesOf(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
+    const { field, name, namespace } = reference
+    if (namespace === '' && !impliesGateways && isReservedName(name, naming)) {
+      return `${field} is the service "${name}" of namespace "${implied}": for the chart's gateway, add namespace: default`
+    }
+    return naming.mode === 'prepare' && isIntentions(resource.kind) && !hasFlatForm(reference)
+      ? `${field} matches the callers of namespace "${namespace}" only from the migration step "switch" on`
+      : []
+  })
+}

@@ -1,0 +1,128 @@
+/**
+ * Lists the objects that a user must edit before the migration step `switch`, because they mean something else once
+ * service names are qualified. No I/O.
+ */
+import { foldCase, messageOf } from '#base'
+import { DEFAULT_NAMESPACE } from '#mesh'
+import { type BackendService, gatewayNamespaceProblem, otherPortProblem } from '../gateway-api/backends.ts'
+import type { Gateway, Route } from '../gateway-api/objects.ts'
+import {
+  type CustomResource,
+  impliedNamespace,
+  isIntentions,
+  isMeshWide,
+  namespaceOf,
+  qualifiedEntryName,
+  qualifiedReference,
+  subjectOf,
+} from './namespace-rules.ts'
+import { isReservedName, type Naming } from './naming.ts'
+import { referencesOf, type ServiceReference } from './service-references.ts'
+
+export interface MigrationObjects {
+  readonly resources: readonly CustomResource[]
+  /** For each case-folded flat service name, the namespaces whose pods are registered under it. */
+  readonly podNamespaces: ReadonlyMap<string, ReadonlySet<string>>
+  /** The Gateways of this release's class, the routes that are attached to them, and the routes' Services. */
+  readonly gateways?: readonly Gateway[]
+  readonly routes?: readonly { readonly kind: string; readonly route: Route }[]
+  readonly services?: readonly BackendService[]
+}
+
+export interface MigrationEdit {
+  /** The object, such as `ServiceIntentions shop/api`. */
+  readonly object: string
+  /** `warning` if the location of a service is unknown, so the object may be correct. */
+  readonly level: 'problem' | 'warning'
+  /** What changes, and the fix. */
+  readonly text: string
+}
+
+type Finding = Omit<MigrationEdit, 'object'>
+/** Returns the namespaces that a flat name's service moves to; empty if they are unknown. */
+type Locate = (name: string) => readonly string[]
+
+const problem = (text: string): readonly Finding[] => [{ level: 'problem', text }]
+const listed = (namespaces: readonly string[]) => namespaces.map((each) => `"${each}"`).join(' and ')
+
+export function migrationEdits(objects: MigrationObjects, naming: Naming): readonly MigrationEdit[] {
+  const { resources, gateways = [], routes = [], services = [] } = objects
+  const locate = locator(objects, naming)
+  const about = (kind: string, object: Pick<Route, 'metadata'>, findings: readonly Finding[]) =>
+    findings.map((finding) => ({ object: `${kind} ${namespaceOf(object)}/${object.metadata.name}`, ...finding }))
+  return [
+    ...resources.flatMap((each) => about(each.kind.kind, each.object, resourceFindings(each, locate, naming))),
+    ...gateways.flatMap((gateway) => {
+      const text = gatewayNamespaceProblem(namespaceOf(gateway), naming)
+      return about('Gateway', gateway, text === undefined ? [] : problem(text))
+    }),
+    ...routes.flatMap(({ kind, route }) => about(kind, route, routeFindings(route, services, locate))),
+  ]
+}
+
+function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, naming: Naming): Locate {
+  const gatewayNames = new Set(gateways.map(({ metadata }) => metadata.name))
+  // An external destination has no pods. It is in the namespace of the ServiceDefaults resource that declares it.
+  const destinations = Map.groupBy(
+    resources.filter(({ kind, object }) => kind.entryKind === 'service-defaults' && object.spec?.['destination']),
+    ({ object }) => object.metadata.name,
+  )
+  return (name) => {
+    const folded = foldCase(name)
+    if (isReservedName(name, naming)) return [DEFAULT_NAMESPACE, naming.releaseNamespace]
+    if (gatewayNames.has(folded)) return [DEFAULT_NAMESPACE]
+    const declared = destinations.get(folded)?.map(({ object }) => namespaceOf(object))
+    return [...(podNamespaces.get(folded) ?? declared ?? [])].sort()
+  }
+}
+
+function resourceFindings(resource: CustomResource, locate: Locate, naming: Naming): readonly Finding[] {
+  const { kind, object } = resource
+  const references = referencesOf(kind.entryKind, object.spec ?? {})
+  try {
+    qualifiedEntryName(resource, naming)
+    for (const reference of references) qualifiedReference(reference, resource, naming)
+  } catch (error) {
+    return problem(messageOf(error))
+  }
+  const implied = impliedNamespace(resource)
+  const subject = subjectOf(resource)
+  const places = isMeshWide(kind) || subject.namespace !== '' ? [] : locate(subject.name)
+  if (places.length > 0 && !places.includes(implied)) {
+    return problem(`service "${subject.name}" is in namespace ${listed(places)}: apply the resource there`)
+  }
+  const wildcard = isIntentions(kind) && subject.name === '*' ? [subject] : []
+  return [...wildcard, ...references].flatMap((reference) => referenceFindings(reference, implied, locate))
+}
+
+function referenceFindings(
+  { field, name, namespace }: Pick<ServiceReference, 'field' | 'name' | 'namespace'>,
+  implied: string,
+  locate: Locate,
+): readonly Finding[] {
+  if (name === '' || namespace !== '' || implied === '*') return []
+  if (name === '*') {
+    return problem(`${field} will match only namespace "${implied}": set ${field}.namespace to "*" or "${implied}"`)
+  }
+  const places = locate(name)
+  if (places.includes(implied)) return []
+  const text = `${field} will mean "${name}" in namespace "${implied}", but`
+  if (places.length > 0) return problem(`${text} it is in ${listed(places)}: set ${field}.namespace`)
+  const fix = `set ${field}.namespace, to "default" for a service outside Kubernetes`
+  return [{ level: 'warning', text: `${text} no pod of that service was found: ${fix}` }]
+}
+
+function routeFindings(route: Route, services: readonly BackendService[], locate: Locate): readonly Finding[] {
+  return (route.spec.rules ?? []).flatMap(({ backendRefs = [] }, rule) =>
+    backendRefs.flatMap(({ name, namespace = '', port }, at) => {
+      const place = namespace || namespaceOf(route)
+      const service = services.find(({ metadata }) => metadata.name === name && metadata.namespace === place)
+      const text = otherPortProblem(service, port)
+      const field = `spec.rules[${rule}].backendRefs[${at}]`
+      return [
+        ...referenceFindings({ field, name, namespace }, place, locate),
+        ...(text === undefined ? [] : problem(text)),
+      ]
+    }),
+  )
+}

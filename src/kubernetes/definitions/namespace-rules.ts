@@ -1,0 +1,116 @@
+/**
+ * The rules for custom resources with namespaces: which entry a resource may write, and which services its references
+ * denote. No I/O.
+ */
+import type { ConfigEntry } from '#codec'
+import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, namespaceWildcard } from '#mesh'
+import { kubernetesError } from '../errors.ts'
+import { type CustomObject, type CustomResourceKind, entryNameOf } from './custom-resources.ts'
+import { isReservedName, meshServiceName, type Naming } from './naming.ts'
+import { isSpec, referenceIn, type ServiceReference } from './service-references.ts'
+
+/** A custom resource with its kind. */
+export interface CustomResource {
+  readonly kind: CustomResourceKind
+  readonly object: CustomObject
+}
+
+/** The kinds whose entry belongs to one service. All others, including any kind added later, are mesh-wide. */
+const SERVICE_KINDS: ReadonlySet<ConfigEntry['Kind']> = new Set([
+  'service-defaults',
+  'service-resolver',
+  'service-router',
+  'service-splitter',
+  'service-intentions',
+])
+
+export const isMeshWide = ({ entryKind }: CustomResourceKind): boolean => !SERVICE_KINDS.has(entryKind)
+export const isIntentions = ({ entryKind }: CustomResourceKind): boolean => entryKind === 'service-intentions'
+export const namespaceOf = ({ metadata }: Pick<CustomObject, 'metadata'>): string =>
+  metadata.namespace || DEFAULT_NAMESPACE
+
+const violation = (problem: string, fix: string) => kubernetesError('NAMESPACE_RULE', { problem, fix })
+
+/** The service that a resource configures, as the resource spells it. */
+export function subjectOf({ kind, object }: CustomResource): Pick<ServiceReference, 'field' | 'name' | 'namespace'> {
+  const destination = object.spec?.['destination']
+  const name = entryNameOf(kind, object)
+  if (!isIntentions(kind)) return { field: 'metadata', name, namespace: '' }
+  const { field, namespace } = referenceIn(isSpec(destination) ? destination : {}, 'name', 'spec.destination')
+  return { field, name, namespace }
+}
+
+/** The namespace of a reference that names none: the resource's own, or the destination's for an intention source. */
+export const impliedNamespace = (resource: CustomResource): string =>
+  subjectOf(resource).namespace.toLowerCase() || namespaceOf(resource.object)
+
+/** @throws NAMESPACE_RULE */
+function qualify(field: string, namespace: string, name: string, naming: Naming): string {
+  if (namespace === '*') {
+    if (name === '*') return name
+    throw violation(`${field} names "${name}" in all namespaces`, `set ${field}.namespace to the service's namespace`)
+  }
+  if (!isNamespaceName(namespace)) {
+    throw violation(`${field}.namespace is ${JSON.stringify(namespace)}`, 'set it to the name of a namespace')
+  }
+  return name === '*' ? namespaceWildcard(namespace) : meshServiceName(namespace, name, naming)
+}
+
+/**
+ * Returns the name of a resource's entry.
+ * @throws NAMESPACE_RULE if the resource's namespace may not write that entry
+ */
+export function qualifiedEntryName(resource: CustomResource, naming: Naming): string {
+  const { kind, object } = resource
+  const own = namespaceOf(object)
+  const { field, name } = subjectOf(resource)
+  const release = `the release's namespace "${naming.releaseNamespace}"`
+  const isTenant = own !== naming.releaseNamespace
+  if (isMeshWide(kind)) {
+    if (!isTenant) return name
+    throw violation(
+      `${kind.kind} affects all namespaces, so namespace "${own}" cannot have one`,
+      `apply it in ${release} (kubectl apply --namespace ${naming.releaseNamespace})`,
+    )
+  }
+  if (name === '') throw violation(`${field}.name is empty`, 'set it to the name of a service')
+  const namespace = impliedNamespace(resource)
+  const qualified = qualify(field, namespace, name, naming)
+  if (!isTenant) return qualified
+  if (namespace !== own) {
+    throw violation(
+      `${field}.namespace is "${namespace}", but a resource in namespace "${own}" can configure only that namespace's services`,
+      `apply it in ${namespace === '*' ? '' : `namespace "${namespace}" or in `}${release}`,
+    )
+  }
+  if (name.includes(NAMESPACE_SEPARATOR)) {
+    throw violation(
+      `${field}.name ${JSON.stringify(name)} contains "${NAMESPACE_SEPARATOR}", which separates a namespace from a service`,
+      `use the name of the Kubernetes Service, or for a service outside Kubernetes, apply it in ${release} with ${field}.namespace "default"`,
+    )
+  }
+  if (isReservedName(qualified, naming)) {
+    throw violation(`"${name}" is the name of the servers or of one of the chart's gateways`, `apply it in ${release}`)
+  }
+  return qualified
+}
+
+/**
+ * Returns the qualified name of the service that a reference denotes; empty for the resource's own service.
+ * @throws NAMESPACE_RULE
+ */
+export function qualifiedReference(reference: ServiceReference, resource: CustomResource, naming: Naming): string {
+  const { field, rest } = reference
+  // Only routing entries may omit the service. Elsewhere the entry's validation reports the missing name.
+  const isRouting = !isMeshWide(resource.kind) && !/^service-(?:intentions|defaults)$/.test(resource.kind.entryKind)
+  const name = reference.name || (isRouting && reference.namespace !== '' ? resource.object.metadata.name : '')
+  if (name === '' || (name === '*' && rest['peer'])) return name
+  const namespace = reference.namespace.toLowerCase() || impliedNamespace(resource)
+  if (name === '*' && namespace !== '*' && !isIntentions(resource.kind)) {
+    throw violation(
+      `${field} selects all services of namespace "${namespace}", which only intentions can do`,
+      `list the services, or set ${field}.namespace to "*" for all namespaces`,
+    )
+  }
+  return qualify(field, namespace, name, naming)
+}

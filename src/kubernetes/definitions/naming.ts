@@ -1,0 +1,33 @@
+/**
+ * How the controller names the services that Kubernetes objects refer to: flat, qualified with their namespace, or both
+ * during a migration. No I/O.
+ */
+import { foldCase } from '#base'
+import { qualifiedName } from '#mesh'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
+
+export interface Naming {
+  /** `prepare` and `switch` are the steps of a migration from `flat` to `qualified`. */
+  readonly mode: 'flat' | 'prepare' | 'switch' | 'qualified'
+  /** The only namespace whose resources may affect other namespaces. */
+  readonly releaseNamespace: string
+  /** The case-folded names of the servers and of the chart's gateways, which are never qualified. */
+  readonly reservedNames: readonly string[]
+}
+
+export const FLAT_NAMING: Naming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
+
+export function namingOf({ injection, namespace, meshGateway, gateways }: ControllerSettings): Naming {
+  const { qualifiedNames, nameMigration } = injection
+  const step = nameMigration === 'prepare' || nameMigration === 'switch' ? nameMigration : 'qualified'
+  const names = [...SYSTEM_SERVICES, meshGateway.service, ...gateways.map(({ name }) => name)]
+  return { mode: qualifiedNames ? step : 'flat', releaseNamespace: namespace, reservedNames: names.map(foldCase) }
+}
+
+export const isReservedName = (name: string, { reservedNames }: Naming): boolean =>
+  reservedNames.includes(foldCase(name))
+
+/** Returns a service's qualified name. The chart's gateways run in the release's namespace, but keep their names. */
+export const meshServiceName = (namespace: string, name: string, naming: Naming): string =>
+  namespace === naming.releaseNamespace && isReservedName(name, naming) ? name : qualifiedName(namespace, name)
