@@ -15,6 +15,7 @@ import { domainOf, forwardingProblem } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { gatewayFindings } from './gateway-status.ts'
+import { migrationFindings } from './migration-checks.ts'
 import { podChecks } from './pod-checks.ts'
 import { type EventObject, podFindings, type Workload } from './pod-status.ts'
 import { installedReleases } from './releases.ts'
@@ -73,6 +74,7 @@ export async function clusterStatus(
   if (settings.apiGateways.enabled) parts.push(apiGatewayFindings(settings, tools))
   if (server) {
     parts.push(gatewayFindings({ settings, server }, tools))
+    if (options.pods) parts.push(migrationFindings({ settings, server }, tools))
     if (options.pods) parts.push(podChecks({ settings, server }, tools, nowMs))
   }
   const failed = (error: unknown): readonly Finding[] => [

@@ -21,12 +21,14 @@ export interface ServerExecTarget {
  * Runs a command in a server pod.
  *
  * @param command - a shell command line; must not contain unquoted external input
- * @returns the command's JSON output, or a finding if it printed none
+ * @param outputStart - how the command's output begins on success; by default it is a JSON object
+ * @returns the command's output, or a finding if the command failed
  */
 export async function execInServer(
   command: string,
   { settings, server }: ServerExecTarget,
   tools: ClusterTools,
+  outputStart = '{',
 ): Promise<string | Finding> {
   const key = managementKey(settings)
   const token = settings.acls.manage
@@ -38,7 +40,7 @@ export async function execInServer(
   const script = `CONSUL_HTTP_TOKEN=$(cat) ${command} 2>&1 || true`
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
   const output = await tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })
-  if (output.startsWith('{')) return output
+  if (output.startsWith(outputStart)) return output
   // The primary has been replaced: the management token comes from a new primary cluster, which this datacenter does
   // not replicate from.
   if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(output)) {

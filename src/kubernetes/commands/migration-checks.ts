@@ -1,0 +1,91 @@
+/**
+ * The checks of `hanse k8s check` during a migration to qualified names: the pods to restart and the objects to edit.
+ */
+import { foldCase } from '#base'
+import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
+import type { KubeObject } from '../api/kube-api.ts'
+import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
+import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
+import { namingOf } from '../definitions/naming.ts'
+import type { BackendService } from '../gateway-api/backends.ts'
+import { GATEWAY_GROUP, type Gateway, type Route } from '../gateway-api/objects.ts'
+import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import type { Finding } from './finding.ts'
+import { execInServer, type ServerExecTarget } from './server-exec.ts'
+
+const WHAT = 'namespace migration'
+const HEADING = 'services:'
+/** Lists the services of all datacenters, because a resource may configure a service that runs in another cluster. */
+const LIST_SERVICES = `sh -c 'all=$(hanse catalog datacenters) && names=$(for dc in $all; do hanse catalog services -datacenter "$dc" || exit; done) && printf "${HEADING}\\n%s\\n" "$names"'`
+
+type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string } }
+
+const list = async <T>(tools: ClusterTools, ...args: readonly string[]) =>
+  (await tools.get<{ readonly items: readonly T[] }>([...args, '--all-namespaces']))?.items ?? []
+
+export async function migrationFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
+  const { settings } = target
+  const naming = namingOf(settings)
+  if (naming.mode !== 'prepare' && naming.mode !== 'switch') return []
+  const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
+  const flat = pods.filter(
+    ({ metadata, status }) =>
+      metadata.annotations?.[INJECTION_KEYS.namespacesStatus] === undefined &&
+      !['Succeeded', 'Failed'].includes(status?.phase ?? ''),
+  )
+  // The catalog shows the namespace of a service only once its pods have qualified names, so stop here.
+  if (flat.length > 0) {
+    const namespaces = [...new Set(flat.map(({ metadata }) => metadata.namespace))].sort().join(', ')
+    const text = `${flat.length} pods have only a flat name, in the namespaces ${namespaces}`
+    return [{ level: 'problem', what: WHAT, text, hint: 'restart them, then run this check again' }]
+  }
+  const output = await execInServer(LIST_SERVICES, target, tools, HEADING)
+  if (typeof output !== 'string') return [output]
+  const kinds = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`).join(',')
+  const resources = (settings.customResources ? await list<CustomObject>(tools, kinds) : []).flatMap((object) =>
+    CUSTOM_RESOURCES.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
+  )
+  const { enabled, className } = settings.apiGateways
+  const objects = {
+    resources,
+    podNamespaces: namespacesInCatalog(output.split('\n').slice(1)),
+    ...(enabled ? await gatewayApiObjects(className, tools) : {}),
+  }
+  const edits = migrationEdits(objects, naming)
+  if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
+  return [{ level: 'ok', what: WHAT, text: 'all pods and resources of this cluster are ready for qualified names' }]
+}
+
+/** A flat name with a qualified counterpart is that service's alias. Any other name is in `default`. */
+function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNamespaces'] {
+  const folded = names.map(foldCase)
+  const qualified = folded.map(splitQualifiedName).filter(({ namespace }) => namespace !== DEFAULT_NAMESPACE)
+  const found = new Map(folded.map((name) => [name, new Set([DEFAULT_NAMESPACE])]))
+  for (const [name, all] of Map.groupBy(qualified, ({ name }) => name)) {
+    found.set(name, new Set(all.map(({ namespace }) => namespace)))
+  }
+  return found
+}
+
+async function gatewayApiObjects(className: string, tools: ClusterTools): Promise<Partial<MigrationObjects>> {
+  const [gateways, httpRoutes, tcpRoutes, services] = await Promise.all([
+    list<Gateway>(tools, `gateways.${GATEWAY_GROUP}`),
+    list<Route>(tools, `httproutes.${GATEWAY_GROUP}`),
+    // The TCPRoute CRD is optional.
+    tools
+      .get(['customresourcedefinition', `tcproutes.${GATEWAY_GROUP}`])
+      .then((crd) => (crd === undefined ? [] : list<Route>(tools, `tcproutes.${GATEWAY_GROUP}`))),
+    list<BackendService>(tools, 'services'),
+  ])
+  const own = (kind: string, routes: readonly Route[]) =>
+    routes
+      .filter(({ status }) => status?.parents?.some(({ controllerName }) => controllerName === CONTROLLER_NAME))
+      .map((route) => ({ kind, route }))
+  return {
+    gateways: gateways.filter(({ spec }) => spec.gatewayClassName === className),
+    routes: [...own('HTTPRoute', httpRoutes), ...own('TCPRoute', tcpRoutes)],
+    services,
+  }
+}
