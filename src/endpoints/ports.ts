@@ -163,6 +163,8 @@ export interface ConnectedProxy {
   readonly refusals: readonly ProxyNack[]
   /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
+  /** Returns the additional registrations that the proxy serves. */
+  additional?(): readonly { readonly id: string; readonly certificateEnds: string }[]
 }
 
 /** The features of intentions that Consul and earlier Hanse versions lack. */

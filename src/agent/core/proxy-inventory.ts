@@ -36,7 +36,8 @@ export class ProxyInventory {
       const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(nackOf) }
       const follower = followers.get(keyOf(proxy))
       followers.delete(keyOf(proxy))
-      return { ...proxy, dataPlane: 'envoy' as const, told: () => follower && summarizeConfig(follower.proxyConfig) }
+      const told = () => follower && summarizeConfig(follower.proxyConfig)
+      return { ...proxy, dataPlane: 'envoy' as const, told, additional: () => additionalOf(follower?.proxyConfig) }
     })
     return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
   }
@@ -61,6 +62,11 @@ type EnvoyNack = ReturnType<ConnectedProxies['list']>[number]['refusals'][number
 function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][number] {
   return { Kind: kind, Names: names, Reason: reason }
 }
+
+const additionalOf = (proxyConfig: ProxyConfig | undefined) =>
+  proxyConfig?.Kind === 'connect-proxy'
+    ? proxyConfig.Additional.map(({ ProxyID, Leaf }) => ({ id: ProxyID, certificateEnds: Leaf.ValidBefore }))
+    : []
 
 function summarizeConfig(proxyConfig: ProxyConfig): NonNullable<ReturnType<ConnectedProxy['told']>> {
   if (proxyConfig.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }

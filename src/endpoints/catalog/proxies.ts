@@ -85,8 +85,19 @@ async function fetchServerProxies(
 
 function localProxies({ ports, state, permissions }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
   const connected = ports.proxies?.() ?? []
-  return state.read((tx) => connected.flatMap((proxy) => visible(tx, proxy, Service, permissions))).value
+  // The complete list has one entry per process. A service's list also has the Envoys that serve it additionally.
+  const listed = Service === '' ? connected : connected.flatMap(withAdditional)
+  return state.read((tx) => listed.flatMap((proxy) => visible(tx, proxy, Service, permissions))).value
 }
+
+const withAdditional = (proxy: ConnectedProxy): readonly ConnectedProxy[] => [
+  proxy,
+  ...(proxy.additional?.() ?? []).map(({ id, certificateEnds }) => ({
+    ...proxy,
+    id,
+    told: () => ({ certificateEnds, upstreams: [] }),
+  })),
+]
 
 /**
  * Returns a proxy's status if the token may see it. Seeing an unregistered proxy, such as an Envoy that started before
