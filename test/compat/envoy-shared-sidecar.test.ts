@@ -7,6 +7,7 @@ import { createServer } from 'node:http'
 import { createServer as createHttp2Server, connect as http2Connect } from 'node:http2'
 import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
+import { ProxiesReply } from '#codec'
 import { freePorts } from '#local'
 import { LOCAL_FALLBACK_ADDRESS_CONFIG } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -86,8 +87,6 @@ for (const [version, binary] of [
       envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: pod.id, node: POD_NODE, binary })
     })
 
-    after(async () => assert.doesNotMatch(await admin('/stats?filter=update_rejected'), /: [1-9]/))
-
     test('a pod without a port accepts no handshake', async () => {
       for (const name of ['job', '']) await assert.rejects(once(pod.dial(name), 'secureConnect'))
     })
@@ -109,6 +108,18 @@ for (const [version, binary] of [
       const socket = pod.dial(shop)
       await once(socket, 'secureConnect')
       assert.match(socket.getPeerCertificate().subjectaltname ?? '', new RegExp(`/svc/${shop}$`))
+    })
+
+    test('an additional service has a connected proxy, and the Envoy is counted once', async () => {
+      const [api = '', shop = ''] = named('api', 'shop')
+      await pod.register({ name: api, port: ports.one }, { name: shop, port: ports.two })
+      await responds(shop, '200 two')
+      const connected = async (query: string) => {
+        const { Proxies } = await datacenter.client.get({ path: `/v1/internal/proxies${query}`, kind: ProxiesReply })
+        return (Proxies ?? []).map(({ ID }) => ID).filter((id) => id.startsWith(pod.id))
+      }
+      assert.deepEqual(await connected(`?service=${shop}`), [`${pod.id}-${shop}`])
+      assert.deepEqual(await connected(''), [pod.id])
     })
 
     test('L7 intentions apply on each L7 port of their service, and deny on its L4 ports', async () => {
@@ -242,6 +253,53 @@ for (const [version, binary] of [
       await eventually('the exposed path responds', async () =>
         assert.equal(await (await fetch(`http://127.0.0.1:${ListenerPort}/live`)).text(), 'bound'),
       )
+    })
+
+    test('a TCP connection is closed when its port becomes HTTP, so that it cannot bypass L7 intentions', async () => {
+      const [api = '', db = ''] = named('api', 'changing')
+      const services = (Protocol: string) => [
+        { name: api, port: ports.one },
+        { name: db, port: ports.two, ports: [{ Name: 'second', Port: ports.database, Protocol }] },
+      ]
+      await pod.register(...services('tcp'))
+      const socket = await greeted(`second.port.${db}`)
+      await pod.register(...services('http'))
+      await eventually('the connection is closed', () => assert.ok(socket.closed))
+    })
+
+    test('a custom public listener receives no SNI of another service or port', async () => {
+      const [api = '', shop = ''] = named('custom', 'shop')
+      const type = 'type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'
+      const proxy = { name: 'tcp', typed_config: { '@type': type, stat_prefix: 'own', cluster: 'local_app' } }
+      const envoy_public_listener_json = JSON.stringify({
+        name: `public_listener:127.0.0.1:${pod.sidecar}`,
+        address: { socket_address: { address: '127.0.0.1', port_value: pod.sidecar } },
+        filter_chains: [{ filters: [proxy] }],
+      })
+      const admin = { Name: 'admin', Port: ports.one }
+      await pod.register(
+        { name: api, port: ports.three, ports: [admin], proxy: { Config: { envoy_public_listener_json } } },
+        { name: shop, port: ports.two },
+      )
+      await responds(api, '200 three')
+      for (const name of ['', `v1.${api}`]) assert.equal(await pod.get(name), '200 three')
+      for (const name of [shop, `admin.port.${api}`, `admin.port.v1.${api}`])
+        assert.equal(await pod.get(name), 'closed')
+    })
+
+    test('a filter chain that Envoy rejects closes only its own service', async () => {
+      assert.doesNotMatch(await admin('/stats?filter=update_rejected'), /: [1-9]/)
+      const [api = '', broken = '', shop = ''] = named('sound', 'bad-lua', 'sound-2')
+      const Arguments = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'not lua (' }
+      const EnvoyExtensions = [{ Name: 'builtin/lua', Required: true, Arguments }]
+      await pod.register(
+        { name: api, port: ports.one },
+        { name: broken, ...httpPort(ports.two), proxy: { EnvoyExtensions } },
+        { name: shop, ...httpPort(ports.three) },
+      )
+      await responds(shop, '200 three')
+      assert.equal(await pod.get(api), '200 one')
+      assert.equal(await pod.get(broken), 'closed')
     })
   })
 }

@@ -1,0 +1,146 @@
+/**
+ * Tests which additional registrations a sidecar serves, with a pod-bound token whose permissions follow the catalog.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
+import {
+  ADDITIONAL_PROXIES_CONFIG,
+  inboundServices,
+  MAX_ADDITIONAL_PROXIES,
+  POD_MANAGED_BY,
+  type ProxyConfig,
+} from '#mesh'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
+
+const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
+const NODE = 'n1-virtual'
+const PRIMARY = { id: 'primary', node: NODE }
+
+const sidecar = (ID: string, service: string, proxy: Partial<ConnectProxyConfig> = {}, uid = 'uid-1') =>
+  NodeService.of({
+    ...{ Kind: 'connect-proxy', ID, Service: `${service}-sidecar-proxy`, Address: '10.0.0.2', Port: 20_000 },
+    Meta: { 'managed-by': POD_MANAGED_BY, 'pod-uid': uid, 'k8s-namespace': 'default' },
+    Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, LocalServicePort: 80, ...proxy }),
+  })
+const listing = (...ids: readonly string[]) => ({ Config: { [ADDITIONAL_PROXIES_CONFIG]: [...ids] } })
+
+function sidecarConfig(proxyConfig: ProxyConfig) {
+  assert.ok(proxyConfig.Kind === 'connect-proxy')
+  return proxyConfig
+}
+const servicesOf = (proxyConfig: ProxyConfig) =>
+  inboundServices(sidecarConfig(proxyConfig)).map(({ Service }) => Service)
+
+async function pod(context: TestContext) {
+  const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
+  const datacenter = datacenters.of('dc1')
+  const { state, endpoints } = datacenter
+  const KubernetesPod = { Namespace: 'default', Name: 'pod', UID: 'uid-1', Node: 'n1' }
+  await state.write((tx) => {
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+    tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Local: true, KubernetesPod }))
+  })
+  const { proxies } = proxyWatcherFor(datacenter)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const register = (...all: readonly NodeService[]) =>
+    state.write((tx) => {
+      for (const each of all) tx.putService(NODE, each)
+    })
+  const current = async () => sidecarConfig((await proxies.get(PRIMARY, watchOptions(TOKEN))).proxyConfig)
+  return { state, endpoints, proxies, register, current }
+}
+
+test('a missing, denied, misplaced or repeated registration is reported, and the others are served', async (context) => {
+  const { register, current } = await pod(context)
+  await register(
+    sidecar('primary', 'api', listing('missing', 'foreign', 'elsewhere', 'again', 'own', 'primary')),
+    sidecar('foreign', 'payroll', {}, 'uid-2'),
+    { ...sidecar('elsewhere', 'admin'), Port: 21_000 },
+    sidecar('again', 'API'),
+    sidecar('own', 'shop'),
+  )
+  const config = await current()
+  assert.deepEqual(servicesOf(config), ['api', 'shop'])
+  assert.equal(config.Additional[0]?.Leaf.CertPEM, 'of shop')
+  assert.doesNotMatch(JSON.stringify(config), /payroll/)
+  const reported = config.Unsupported.map((text) => /"(.*?)"/.exec(text)?.[1])
+  assert.deepEqual(reported, ['missing', 'foreign', 'elsewhere', 'again'])
+})
+
+test('the list is bounded, and is never taken from proxy-defaults', async (context) => {
+  const { state, register, current } = await pod(context)
+  const ids = Array.from({ length: MAX_ADDITIONAL_PROXIES + 1 }, (_, index) => `extra-${index}`)
+  await state.write((tx) =>
+    tx.putConfigEntry(ProxyDefaults.of({ Kind: 'proxy-defaults', Name: 'global', ...listing(...ids) })),
+  )
+  await register(sidecar('primary', 'api'), ...ids.map((id) => sidecar(id, id)))
+  assert.deepEqual(servicesOf(await current()), ['api'])
+  await register(sidecar('primary', 'api', listing(...ids)))
+  const { Additional, Unsupported } = await current()
+  assert.equal(Additional.length, MAX_ADDITIONAL_PROXIES)
+  assert.deepEqual(Unsupported, [`more than ${MAX_ADDITIONAL_PROXIES} additional proxies`])
+})
+
+test('the stream survives renames and swaps, and every config has the service that stays', async (context) => {
+  const { proxies, register } = await pod(context)
+  const ROUNDS = 60
+  const round = (index: number) => {
+    const [first, second] = index % 3 === 0 ? ['stays', `v${index}`] : [`v${index}`, 'stays']
+    return register(sidecar('primary', first, listing('other')), sidecar('other', second))
+  }
+  await round(0)
+  const writing = (async () => {
+    for (let index = 1; index <= ROUNDS; index++) await round(index)
+  })()
+  const { signal } = new AbortController()
+  for await (const { proxyConfig } of proxies.follow(PRIMARY, { signal, token: TOKEN }, () => 60_000)) {
+    const services = servicesOf(proxyConfig)
+    assert.ok(services.length === 2 && services.includes('stays'), String(services))
+    if (services.includes(`v${ROUNDS}`)) break
+  }
+  await writing
+})
+
+test('a change of the primary while its permissions are checked does not deny the stream', async (context) => {
+  const { endpoints, register, current } = await pod(context)
+  await register(sidecar('primary', 'blue', listing()))
+  const resolve = endpoints.permissionsOf.bind(endpoints)
+  const delayed = async (token: string) => {
+    await register(sidecar('primary', 'green', listing()))
+    return resolve(token)
+  }
+  context.mock.method(endpoints, 'permissionsOf', delayed, { times: 1 })
+  assert.equal((await current()).Service, 'green')
+})
+
+test('a main port takes its protocol from service-defaults, else its own, else proxy-defaults', async (context) => {
+  const { state, register, current } = await pod(context)
+  const ports = (Protocol: string) => ({
+    LocalServicePorts: [
+      ServicePort.of({ Name: 'main', Port: 80, Default: true, Protocol }),
+      ServicePort.of({ Name: 'other', Port: 81 }),
+    ],
+  })
+  const protocols = async () =>
+    inboundServices(await current()).map(({ Public }) => [Public, ...Public.Ports].map((each) => each.Protocol).join())
+  await state.write((tx) =>
+    tx.putConfigEntry(ProxyDefaults.of({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })),
+  )
+  await register(
+    sidecar('primary', 'a', { ...ports('grpc'), ...listing('b', 'c') }),
+    sidecar('b', 'b', ports('tcp')),
+    sidecar('c', 'c', ports('')),
+  )
+  assert.deepEqual(await protocols(), ['grpc,grpc,tcp', 'tcp,tcp,tcp', 'http,http,tcp'])
+  await state.write((tx) => {
+    for (const Name of ['a', 'b']) {
+      tx.putConfigEntry(ServiceDefaults.of({ Kind: 'service-defaults', Name, Protocol: 'http2' }))
+    }
+  })
+  assert.deepEqual(await protocols(), ['http2,http2,tcp', 'http2,http2,tcp', 'http,http,tcp'])
+})

@@ -1,0 +1,25 @@
+/**
+ * Tests how long the cluster of a removed port is kept.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { SidecarConfig } from '#mesh'
+import { renderResources } from '../resources/render.ts'
+import { RETIREMENT_MS } from './retired-clusters.ts'
+import { Revocation } from './revocation.ts'
+
+const sidecar = (Service: string) => {
+  const Public = { Shared: true, Protocol: 'http', LocalApp: { Address: '127.0.0.1', Port: 80 } }
+  return SidecarConfig.fromJson({ Service, Public }, '', { unknownKeys: 'refuse' })
+}
+
+test('the cluster of a removed HTTP service is kept for a limited time', () => {
+  const [blue, green] = [sidecar('blue'), sidecar('green')]
+  const revocation = new Revocation()
+  const clusters = () => revocation.apply(green, renderResources(green)).clusters.map(({ name }) => name)
+  revocation.configChanged(blue, green, () => renderResources(blue))
+  assert.deepEqual(revocation.step(0, true), { changed: 'nothing', nextMs: RETIREMENT_MS })
+  assert.deepEqual(clusters(), ['local_app_blue_80_http', 'local_app_green_80_http'])
+  assert.deepEqual(revocation.step(RETIREMENT_MS, true), { changed: 'all', nextMs: undefined })
+  assert.deepEqual(clusters(), ['local_app_green_80_http'])
+})
