@@ -8,9 +8,17 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
-import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
+import {
+  Backoff,
+  formatHostPort,
+  HanseError,
+  type HostPort,
+  messageOf,
+  splitQualifiedName,
+  systemClock,
+  systemRandom,
+} from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
-import { splitQualifiedName } from '#mesh'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
