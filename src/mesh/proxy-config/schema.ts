@@ -11,6 +11,7 @@ import {
   bool,
   CompiledDiscoveryChain,
   downgradeDatacenterIntentions,
+  downgradeNamespaceIntentions,
   float,
   goJsonError,
   IntentionPermission,
@@ -195,20 +196,36 @@ const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
 })
 /**
  * Sidecars from earlier Hanse versions ignore a rule's source datacenter, and apply the rule to sources in all
- * datacenters.
+ * datacenters. They also take a namespace wildcard for the name of a service.
  */
-const PublicListener = withLegacyForm(listener, {
-  field: 'Rules',
-  fullField: 'RulesWithDatacenters',
-  downgrade(value) {
-    const Rules = downgradeDatacenterIntentions(value.Rules, {
-      datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
-      callersOf: ({ Source, Precedence }) => JSON.stringify([foldCase(Source), Precedence]),
-      denied: (rule) => ({ ...rule, SourceDatacenter: '', Action: 'deny', Permissions: [] }),
-    })
-    return Rules && { ...value, Rules }
+const PublicListener = withLegacyForm(
+  listener,
+  {
+    field: 'Rules',
+    fullField: 'RulesWithNamespaces',
+    downgrade(value) {
+      const Rules = downgradeNamespaceIntentions(value.Rules, {
+        // A rule has no destination, but wildcard sources of one destination have the same precedence.
+        endsOf: ({ Source, Precedence }) => ({ source: Source, destination: String(Precedence) }),
+        allowsAll: ({ Action }) => Action === 'allow',
+        denied: (rule) => ({ ...rule, Source: '*', SourceDatacenter: '', Action: 'deny', Permissions: [] }),
+      })
+      return Rules && { ...value, Rules }
+    },
   },
-})
+  {
+    field: 'Rules',
+    fullField: 'RulesWithDatacenters',
+    downgrade(value) {
+      const Rules = downgradeDatacenterIntentions(value.Rules, {
+        datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
+        callersOf: ({ Source, Precedence }) => JSON.stringify([foldCase(Source), Precedence]),
+        denied: (rule) => ({ ...rule, SourceDatacenter: '', Action: 'deny', Permissions: [] }),
+      })
+      return Rules && { ...value, Rules }
+    },
+  },
+)
 const exposed = { Path: string, ListenerPort: number, LocalPathPort: number, Protocol: string }
 const ExposedPath: Struct<ruleset.ExposedPath> = struct('ExposedPath', exposed)
 const ExposedCheck: Struct<ruleset.ExposedCheck> = struct('ExposedCheck', { ...exposed, Callers: items(string) })
