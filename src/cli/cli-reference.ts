@@ -70,8 +70,9 @@ export async function renderCliReference(): Promise<string> {
 
 All commands that call an agent accept these flags. If you omit a flag, the environment variable in parentheses is used.
 An address without https:// uses plain HTTP, unless CONSUL_HTTP_SSL=true. CONSUL_HTTP_SSL_VERIFY=false disables certificate
-verification, and CONSUL_HTTP_AUTH=user:password sets basic authentication for a proxy in front of the agent. Hanse does not support
-namespaces or partitions: if CONSUL_NAMESPACE or CONSUL_PARTITION is set, the agent rejects the requests.
+verification, and CONSUL_HTTP_AUTH=user:password sets basic authentication for a proxy in front of the agent. If CONSUL_NAMESPACE or
+CONSUL_PARTITION is set, the agent rejects the requests: Hanse has no partitions, and a namespace is a part of a service's name,
+as in prod_api. The intention commands, troubleshoot call and config explain also accept prod/api, and some commands have -namespace.
 
 ${flagTable(API_FLAGS)}`
   return `${[INTRODUCTION.trimEnd(), ...sections, client].join('\n\n')}\n`

@@ -8,6 +8,7 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
+import { NAMESPACE_FLAG, nameInNamespace, namespaceOf } from '../namespaces.ts'
 import { nodeMetaQuery } from './nodes.ts'
 
 const ERROR_PREFIX = 'Error listing services'
@@ -35,6 +36,7 @@ export const command: Command = {
   name: 'catalog services',
   flags: {
     ...API_FLAGS,
+    ...NAMESPACE_FLAG,
     tags: { kind: 'bool', help: 'Show the tags of each service' },
     node: { kind: 'string', value: 'name or ID', help: 'List only services on this node' },
     'node-meta': {
@@ -45,9 +47,16 @@ export const command: Command = {
   },
   run(context) {
     const { flags, print, warn } = context
+    const namespace = namespaceOf(flags)
     return withAgent(context, async (agent) => {
       const node = flags.string('node')
-      const services = node === undefined ? await ofDatacenter(agent, flags) : await ofNode(agent, node)
+      const all = node === undefined ? await ofDatacenter(agent, flags) : await ofNode(agent, node)
+      const services = new Map(
+        [...all].flatMap(([qualified, tags]) => {
+          const name = nameInNamespace(namespace, qualified)
+          return name === undefined ? [] : [[name, tags] as const]
+        }),
+      )
       const names = [...services.keys()].sort()
       if (names.length === 0) {
         warn('No services match the given query - try expanding your search.')

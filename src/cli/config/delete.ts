@@ -15,6 +15,9 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
   if (context.flags.has('kind') || context.flags.has('name')) {
     throw cliError('ARGUMENTS', { message: "filename can't be used with kind or name" })
   }
+  if (context.flags.has('namespace')) {
+    throw cliError('ARGUMENTS', { message: 'Cannot use -namespace with -filename: the file has the qualified name' })
+  }
   const entry = await readEntryText(file, 'Failed to decode config entry input', context)
   const kind = entryStringField(entry, 'Kind')
   const name = nameInFile(kind, entryStringField(entry, 'Name'))

@@ -4,6 +4,7 @@
 import { segment } from '#client'
 import type { FlagSpec, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { NAMESPACE_FLAG, namespaceOf, nameWithNamespace } from '../namespaces.ts'
 
 /** Config entry kinds that allow only one entry, mapped to that entry's fixed name. */
 const SINGLETON_NAMES: Readonly<Record<string, string>> = { mesh: 'mesh' }
@@ -22,6 +23,7 @@ export const KIND_FLAG: FlagSpec = {
 export const ENTRY_FLAGS: FlagSpecs = {
   kind: KIND_FLAG,
   name: { kind: 'string', value: 'name', help: 'Config entry name' },
+  ...NAMESPACE_FLAG,
 }
 
 export const CAS_FLAGS: FlagSpecs = {
@@ -38,7 +40,8 @@ export function entryNameOf(flags: Flags): EntryName {
   const kind = kindOf(flags)
   const name = flags.string('name') ?? SINGLETON_NAMES[kind] ?? ''
   if (name === '') throw cliError('ARGUMENTS', { message: 'Must specify the -name parameter' })
-  return { kind, name }
+  const namespace = namespaceOf(flags)
+  return { kind, name: namespace === undefined ? name : nameWithNamespace(namespace, name) }
 }
 
 /** Returns the value of the required -kind flag. @throws ARGUMENTS */

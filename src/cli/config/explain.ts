@@ -7,6 +7,7 @@ import { goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
+import { serviceArguments } from '../namespaces.ts'
 
 const JSON_INDENT = '    '
 
@@ -47,13 +48,13 @@ entry that defines the line's setting. A line without a config entry shows a def
   },
   run(context) {
     const { flags, args, print } = context
-    const [service = ''] = args
-    const question = explainedChainOf(service)
     const format = flags.choice('format', ['pretty', 'json'])
     return withAgent(context, async (agent) => {
-      const found = await agent.get(`Error explaining the routing for ${service}`, question, {
-        source: flags.string('from'),
-      })
+      const doing = `Error explaining the routing for ${args[0]}`
+      const from = flags.string('from')
+      const [service = '', source] = await serviceArguments(agent, doing, from === undefined ? args : [...args, from])
+      const question = explainedChainOf(service)
+      const found = await agent.get(doing, question, { source })
       print(
         format === 'json'
           ? goJson(question.kind.toJson(found), { indent: JSON_INDENT })

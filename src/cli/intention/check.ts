@@ -5,7 +5,7 @@ import { IntentionCheckResponse } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { intentionQuery, requireSourceDatacenterSupport } from './names.ts'
+import { intentionQuery, requireSourceDatacenterSupport, sourceAndDestination, withQualifiedNames } from './names.ts'
 
 const ERROR_PREFIX = 'Error checking the connection'
 const CHECK = { path: '/v1/connect/intentions/check', kind: IntentionCheckResponse } as const
@@ -24,10 +24,11 @@ export const command: Command = {
     },
   },
   run(context) {
-    const query = intentionQuery(context)
+    sourceAndDestination(context.args)
     return withAgent(context, async (agent) => {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)
+      const query = intentionQuery(await withQualifiedNames(agent, ERROR_PREFIX, context))
       const { Allowed } = await agent.get(ERROR_PREFIX, CHECK, query)
       context.print(Allowed ? 'Allowed' : 'Denied')
       return Allowed ? 0 : 1

@@ -8,6 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
+import { serviceArguments } from '../namespaces.ts'
 import { primaryReadQuery } from '../read-modify-write.ts'
 import {
   EXACT_INTENTION_PATH,
@@ -58,6 +59,14 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   return intentions
 }
 
+/** Translates a source or destination of the form `<namespace>/<service>`. */
+async function qualified(agent: AgentApi, given: Intention): Promise<Intention> {
+  const doing = `Error creating intention "${formatIntention(given)}"`
+  const names = [given.SourceName, given.DestinationName]
+  const [SourceName = '', DestinationName = ''] = await serviceArguments(agent, doing, names, true)
+  return { ...given, SourceName, DestinationName }
+}
+
 /** Returns the request body, without the fields that the server sets. */
 function bodyOf(intention: Intention): object {
   const { SourceName, SourceDatacenter, DestinationName, SourceType, Action, Meta, Description, Permissions } =
@@ -99,7 +108,7 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
 export const command: Command = {
   name: 'intention create',
   usage: 'SOURCE DESTINATION',
-  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services. With -file, reads the intentions from files.',
+  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" those of a namespace. With -file, reads the intentions from files.',
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
@@ -114,7 +123,8 @@ export const command: Command = {
     const { flags, print } = context
     const intentions = await intentionsOf(context)
     return withAgent(context, async (agent) => {
-      for (const intention of intentions) {
+      for (const given of intentions) {
+        const intention = flags.bool('file') ? given : await qualified(agent, given)
         const doing = `Error creating intention "${formatIntention(intention)}"`
         const { SourceDatacenter } = intention
         if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)

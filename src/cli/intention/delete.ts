@@ -4,7 +4,7 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findIntention, intentionLocation, SOURCE_DATACENTER } from './names.ts'
+import { findIntention, intentionLocation, SOURCE_DATACENTER, withQualifiedNames } from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
 
@@ -15,11 +15,12 @@ export const command: Command = {
   args: [1, 2],
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
   run(context) {
-    const { path, query } = intentionLocation(context)
     return withAgent(context, async (agent) => {
+      const named = await withQualifiedNames(agent, ERROR_PREFIX, context)
+      const { path, query } = intentionLocation(named)
       // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
       // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
-      if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, context)
+      if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, named)
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')
       return 0

@@ -6,7 +6,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { decisionOf, findIntention, SOURCE_DATACENTER } from './names.ts'
+import { decisionOf, findIntention, SOURCE_DATACENTER, withQualifiedNames } from './names.ts'
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
@@ -44,7 +44,9 @@ export const command: Command = {
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
   run(context) {
     return withAgent(context, async (agent) => {
-      context.print(columns(rowsOf(await findIntention(agent, 'Error', context))))
+      context.print(
+        columns(rowsOf(await findIntention(agent, 'Error', await withQualifiedNames(agent, 'Error', context)))),
+      )
       return 0
     })
   },

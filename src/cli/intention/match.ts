@@ -7,6 +7,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { serviceArguments } from '../namespaces.ts'
 import { formatIntention } from './names.ts'
 
 const MATCHES = { path: '/v1/connect/intentions/match', kind: mapOf(listOf(Intention)) } as const
@@ -25,10 +26,10 @@ export const command: Command = {
     if (flags.bool('source') && flags.bool('destination')) {
       throw cliError('ARGUMENTS', { message: 'Only one of -source or -destination may be specified' })
     }
-    const name = args[0] ?? ''
-    const query = { by: flags.bool('source') ? 'source' : 'destination', name }
     return withAgent(context, async (agent) => {
-      const matches = await agent.get('Error matching the connection', MATCHES, query)
+      const doing = 'Error matching the connection'
+      const [name = ''] = await serviceArguments(agent, doing, args)
+      const matches = await agent.get(doing, MATCHES, { by: flags.bool('source') ? 'source' : 'destination', name })
       for (const intention of matches[name] ?? []) print(formatIntention(intention))
       return 0
     })

@@ -6,6 +6,7 @@ import { Intention, pointer } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { serviceArguments } from '../namespaces.ts'
 
 const MaybeIntention = pointer(Intention)
 export const EXACT_INTENTION_PATH = '/v1/connect/intentions/exact'
@@ -41,6 +42,11 @@ export async function requireSourceDatacenterSupport(
 }
 
 type Named = Pick<CommandContext, 'args' | 'flags'>
+
+/** Returns the command's arguments with `<namespace>/<service>` translated. @throws REQUEST_FAILED */
+export async function withQualifiedNames(agent: AgentApi, doing: string, { args, flags }: Named): Promise<Named> {
+  return { flags, args: args.length === 2 ? await serviceArguments(agent, doing, args) : args }
+}
 
 /** Returns the query parameters for the source, the destination and the source datacenter. @throws ARGUMENTS */
 export function intentionQuery({ args, flags }: Named): Query {

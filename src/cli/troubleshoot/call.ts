@@ -8,6 +8,7 @@ import { goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
+import { serviceArguments } from '../namespaces.ts'
 
 const MARKS: Readonly<Record<string, string>> = { works: '✓', warning: '!', broken: '✗', unknown: '?' }
 const STATUS: Readonly<Record<string, number>> = { works: 0, broken: 1, unknown: 2 }
@@ -58,11 +59,8 @@ works or why it fails, followed by a suggested fix. Steps that need data that th
   },
   run(context) {
     const { flags, args, print } = context
-    const [source, destination] = args
     const format = flags.choice('format', ['pretty', 'json'])
     const query = {
-      source,
-      destination,
       target: flags.string('datacenter'),
       method: flags.string('method'),
       path: flags.string('path'),
@@ -72,7 +70,9 @@ works or why it fails, followed by a suggested fix. Steps that need data that th
       dc: '',
     }
     return withAgent(context, async (agent) => {
-      const found = await agent.get('Error tracing the call', CALL_DIAGNOSIS, query)
+      const doing = 'Error tracing the call'
+      const [source, destination] = await serviceArguments(agent, doing, args)
+      const found = await agent.get(doing, CALL_DIAGNOSIS, { source, destination, ...query })
       print(
         format === 'json' ? goJson(CALL_DIAGNOSIS.kind.toJson(found), { indent: JSON_INDENT }) : prettyDiagnosis(found),
       )
