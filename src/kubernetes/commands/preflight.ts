@@ -305,8 +305,8 @@ async function checkSecondary(
     findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
     const answer = await probePrimary(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
-    if (answer.is === 'wrong') findings.push(problem(what, answer.text, answer.hint))
-    else if (answer.is === 'right') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
+    if (answer.is === 'untrusted') findings.push(problem(what, answer.text, answer.hint))
+    else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {
       const hint =
         "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the federation secret from the primary again"

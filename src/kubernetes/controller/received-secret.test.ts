@@ -90,6 +90,6 @@ test('waiting for mesh gateways of the primary that do not respond does not coun
   const answer = progress.track(() => probePrimary(secret, EXPECTED, { clock, signal: context.signal }))
   await once(silent, 'connection')
   await clock.advance(60_000)
-  assert.deepEqual(await answer, { is: 'silent' })
+  assert.deepEqual(await answer, { is: 'unreachable' })
   assert.ok(progress.stalledMs < 60_000)
 })

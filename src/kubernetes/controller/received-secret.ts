@@ -128,7 +128,7 @@ export async function checkReceivedSecret(
   const wrong = [...secretProblems(secret, expected, dependencies.clock.wallMs())]
   if (wrong.length === 0) {
     const result = await probePrimary(secret, expected, dependencies)
-    if (result.is === 'wrong') wrong.push(result)
+    if (result.is === 'untrusted') wrong.push(result)
   }
   if (wrong.length === 0) return
   const problems = wrong.map(({ text }) => text).join('; ')
@@ -137,12 +137,14 @@ export async function checkReceivedSecret(
 }
 
 /** The result of a TLS handshake with the primary through the secret's mesh gateways, using the secret's CA. */
-export type PrimaryProbeResult = { readonly is: 'right' | 'silent' } | ({ readonly is: 'wrong' } & SecretProblem)
+export type PrimaryProbeResult =
+  | { readonly is: 'trusted' | 'unreachable' }
+  | ({ readonly is: 'untrusted' } & SecretProblem)
 
 /**
  * Dials a server in the primary the way a local server would.
  *
- * @returns `silent` if no gateway responds; reporting connectivity problems is left to the servers
+ * @returns `unreachable` if no gateway responds; reporting connectivity problems is left to the servers
  */
 export async function probePrimary(
   secret: FederationSecret,
@@ -170,15 +172,15 @@ export async function probePrimary(
     try {
       const socket = await awaitWithoutStuckTimer(dialTls({ ...dial, clock, signal }))
       socket.destroy()
-      return { is: 'right' }
+      return { is: 'trusted' }
     } catch (error) {
       if (!netError.is(error, 'DIAL_UNKNOWN_CA') && !netError.is(error, 'DIAL_REJECTED')) continue
       return {
-        is: 'wrong',
+        is: 'untrusted',
         text: `the servers behind mesh gateway "${address}" use a different CA than the secret's caCert`,
         hint: `the secret is from another federation, or predates the current CA: ${REEXPORT_HINT}`,
       }
     }
   }
-  return { is: 'silent' }
+  return { is: 'unreachable' }
 }
