@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { render, withoutEffect } from './rendering.ts'
+import { render, renderUpgrade, withoutEffect } from './rendering.ts'
 
 const values = (enableConsulNamespaces: boolean, consulNamespaces: object | null = {}) => ({
   global: { enableConsulNamespaces },
@@ -30,4 +30,16 @@ test('unsupported namespace mappings and migration steps are rejected', async ()
   await assert.rejects(render(values(true, elsewhere)), /only "default" is supported/)
   await assert.rejects(render(values(true, { migration: 'done' })), /must be prepare, switch or empty/)
   await assert.rejects(render(values(false, { migration: 'switch' })), /requires global\.enableConsulNamespaces/)
+})
+
+test('the notes warn of an upgrade that skips a step of the migration', async () => {
+  const warns = async (before: object, after: object) => {
+    const maps = (await render(before)).filter(({ kind }) => kind === 'ConfigMap')
+    const notes = (await renderUpgrade(after, [], maps)).find(({ kind }) => kind === 'Notes')
+    return /WARNING: .* skips a step/.test(notes?.data?.['text'] ?? '')
+  }
+  assert.equal(await warns(values(false), values(true)), true)
+  assert.equal(await warns(values(true), values(false)), true)
+  assert.equal(await warns(values(false), values(true, { migration: 'prepare' })), false)
+  assert.equal(await warns(values(true, { migration: 'switch' }), values(true)), false)
 })

@@ -49,8 +49,12 @@ export async function withoutEffect(values: object): Promise<readonly string[]> 
   return [...text.matchAll(/^ {2}- (.*)$/gm)].map(([, line = '']) => line)
 }
 
-/** Renders an upgrade against a mock Kubernetes API server that has these StatefulSets in the release's namespace. */
-export async function renderUpgrade(values: object, sets: readonly Rendered[]): Promise<readonly Rendered[]> {
+/** Renders an upgrade against a mock Kubernetes API server that has these StatefulSets and ConfigMaps. */
+export async function renderUpgrade(
+  values: object,
+  sets: readonly Rendered[],
+  maps: readonly Rendered[] = [],
+): Promise<readonly Rendered[]> {
   const resource = (name: string, kind: string) => ({ resources: [{ name, kind, namespaced: true }] })
   const path = '/apis/apps/v1/namespaces/mesh/statefulsets'
   const answers: Readonly<Record<string, object>> = {
@@ -58,6 +62,7 @@ export async function renderUpgrade(values: object, sets: readonly Rendered[]): 
     '/apis/apps/v1': resource('statefulsets', 'StatefulSet'),
     [path]: { apiVersion: 'apps/v1', kind: 'StatefulSetList', items: sets },
     ...Object.fromEntries(sets.map((set) => [`${path}/${set.metadata.name}`, set])),
+    ...Object.fromEntries(maps.map((map) => [`/api/v1/namespaces/mesh/configmaps/${map.metadata.name}`, map])),
   }
   const server = createServer((request, response) => {
     const answer = answers[request.url?.split('?')[0] ?? '']

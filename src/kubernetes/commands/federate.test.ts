@@ -21,6 +21,7 @@ const SECRET = renderFederationSecret({
 })
 const OPEN = { name: 'consul', release: 'consul', datacenter: 'dc1' }
 const PROTECTED = { ...OPEN, tls: { enabled: true }, acls: { manage: true }, gossip: { autoGenerate: true } }
+const NAMESPACED = { ...PROTECTED, injection: { qualifiedNames: true } }
 
 const configMap = (settings: object) => ({ metadata: {}, data: { 'controller.json': JSON.stringify(settings) } })
 const SERVERS = { kind: 'StatefulSet', metadata: {}, spec: { replicas: 1, template: {}, volumeClaimTemplates: [] } }
@@ -47,7 +48,7 @@ class Cluster extends ClusterTools {
     if (args[0] === 'template') return manifests(this.next)
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
     if (args[0] === 'upgrade') return this.notes
-    if (args[1] === 'manifest') return manifests(PROTECTED)
+    if (args[1] === 'manifest') return manifests(NAMESPACED)
     if (this.#values instanceof Error) throw this.#values
     return this.#values
   }
@@ -174,6 +175,7 @@ test("if a release's values cannot be read, nothing is installed and no value is
 
 test('preflight warns about features that an upgrade disables, and about ignored values', async () => {
   const tools = having({})
+  tools.next = NAMESPACED
   const warnings = async () => {
     const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
     const findings = await preflight(options, { tools, clock: systemClock }, false)
@@ -184,7 +186,7 @@ test('preflight warns about features that an upgrade disables, and about ignored
   tools.notes = 'NOTES:\nThese values have no effect:\n  - acls: nothing reads it\n'
   assert.match(
     await warnings(),
-    /disables ACLs.*disables TLS.*disables gossip encryption.*"other-server".*\nacls: nothing reads it$/s,
+    /disables ACLs.*disables TLS.*disables gossip encryption.*disables namespaces.*"other-server".*\nacls: nothing reads it$/s,
   )
 })
 
@@ -209,7 +211,7 @@ test('namespaces are enabled on request, are never disabled, and are not enabled
   assert.deepEqual(again.map(enabled), [true, true])
 
   const flat = having({})
-  flat.next = { ...PROTECTED, injection: { qualifiedNames: true } }
+  flat.next = NAMESPACED
   flat.pods = 'pod/web\npod/api\n'
   await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have flat service names/)
   assert.equal(

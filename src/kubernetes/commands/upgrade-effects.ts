@@ -35,10 +35,10 @@ export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, 
 }
 
 /**
- * The security settings of a Helm release (TLS, ACLs and gossip encryption), plus its name prefix, which determines the
+ * The security settings of a Helm release (TLS, ACLs, gossip encryption and namespaces), plus its name prefix, which determines the
  * volumes that its servers use.
  */
-export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip'>
+export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip' | 'injection'>
 
 /**
  * Lists what a Helm upgrade would lose, such as TLS, ACLs or gossip encryption. The usual cause is an omitted Helm
@@ -50,6 +50,9 @@ export function protectionsLostByUpgrade(before: ProtectionSettings, after: Prot
   if (before.acls.manage && !after.acls.manage) losses.push('disables ACLs (global.acls.manageSystemACLs)')
   if (before.tls.enabled && !after.tls.enabled) losses.push('disables TLS (global.tls.enabled)')
   if (encrypts(before) && !encrypts(after)) losses.push('disables gossip encryption (global.gossipEncryption)')
+  if (before.injection.qualifiedNames && !after.injection.qualifiedNames) {
+    losses.push('disables namespaces (global.enableConsulNamespaces)')
+  }
   if (before.name !== after.name) {
     losses.push(
       `replaces "${before.name}-server" with "${after.name}-server", which uses different volumes (global.name)`,
