@@ -13,7 +13,7 @@ export * as catalog from './catalog/catalog.ts'
 export * as coordinate from './catalog/coordinate.ts'
 export { gatewayLinks } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
-export { portNamesOf, recordOfVirtualIps, recordsByService } from './catalog/kubernetes-virtual-ips.ts'
+export { portNamesOf, recordOfVirtualIps, recordsByService, remoteRecordsOf } from './catalog/kubernetes-virtual-ips.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
   type AliasTarget,

@@ -96,6 +96,7 @@ export {
   buildUpstream,
   type ChainClusters,
   chainQuery,
+  isWholeService,
   upstreamOf,
 } from './proxy-config/build-upstream.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
@@ -103,9 +104,11 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './proxy-config/endpoints.ts'
 export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
+export { explicitServicePort, type ImplicitRoute, implicitRoutes } from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-ports.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
+export { podHostName } from './proxy-config/pods.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'

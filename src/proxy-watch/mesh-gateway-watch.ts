@@ -31,6 +31,7 @@ import {
   type MeshGatewayProxyConfig,
   type MeshGatewayServiceInputs,
   namedPorts,
+  podHostName,
   resolveServiceConfig,
   withDistinctServerNames,
 } from '#mesh'
@@ -177,7 +178,7 @@ function linkedInstances(
   )
 }
 
-/** Returns the targets for a service as a whole, its subsets and its named ports. */
+/** Returns the targets for a service as a whole, its subsets and its pods, each also on the named ports. */
 function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
@@ -186,15 +187,16 @@ function withSubsets(
   const all = resolver?.Subsets ?? {}
   // A request without a subset gets the resolver's default subset.
   const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
-  const whole = wanted.map(([subset, definition]) =>
-    buildGatewayService({
-      ...{ ...of, subset, port: '', onlyPassing: definition?.OnlyPassing ?? false },
-      instances: definition ? subsetInstances(instances, definition.Filter) : instances,
-    }),
-  )
-  const ports = new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))
-  const named = [...ports]
-    .sort()
-    .map((port) => buildGatewayService({ ...of, subset: '', port, onlyPassing: false, instances }))
-  return [...whole, ...named]
+  const subsets = wanted.map(([subset, definition]) => ({
+    ...{ ...of, subset, host: '', onlyPassing: definition?.OnlyPassing ?? false },
+    instances: definition ? subsetInstances(instances, definition.Filter) : instances,
+  }))
+  const everything = { ...of, subset: '', host: '', onlyPassing: false, instances }
+  const pods = [...Map.groupBy(instances, podHostName)]
+    .filter(([host]) => host !== '')
+    .map(([host, own]) => ({ ...everything, host, instances: own }))
+  const ports = [...new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))].sort()
+  // A named port without a subset reaches all instances. A caller that applies the default subset names it in the SNI.
+  const named = [everything, ...subsets.slice(1), ...pods].flatMap((each) => ports.map((port) => ({ ...each, port })))
+  return [...[...subsets, ...pods].map((each) => ({ ...each, port: '' })), ...named].map(buildGatewayService)
 }

@@ -5,22 +5,22 @@
  * - reachable services: virtual IPs, intentions, service settings; one query that all sidecars of the service share
  * - each upstream query: the settings of that service and of the sidecar
  */
-import { type IndexedVirtualUpstreams, ServiceSpecificRequest, type VirtualUpstream } from '#codec'
+import { type IndexedVirtualUpstreams, ServiceSpecificRequest } from '#codec'
 import { catalog } from '#endpoints'
 import {
+  type ImplicitRoute,
+  implicitRoutes,
   implicitUpstreamQuery,
   isTransparent,
-  servicePortName,
   type UpstreamContext,
   type UpstreamQuery,
-  upstreamId,
 } from '#mesh'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, WatchMap } from './watches.ts'
 
 /** A sidecar's implicit upstreams and their queries, in the same order. */
 export interface ImplicitUpstreams {
-  readonly called: readonly VirtualUpstream[]
+  readonly routes: readonly ImplicitRoute[]
   readonly queries: readonly UpstreamQuery[]
 }
 
@@ -32,6 +32,7 @@ export class TransparentWatch {
    * no entry if the sidecar is not in transparent proxy mode.
    */
   readonly #called = new WatchMap<QueryWatch<IndexedVirtualUpstreams>>()
+  readonly #routes = new Memo<readonly ImplicitRoute[]>()
   /** The memoized query of each implicit upstream. */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
 
@@ -50,21 +51,20 @@ export class TransparentWatch {
     this.#called.keepOnly([ServiceName])
     const follow = () => this.#factory.read(catalog.virtualUpstreams, ServiceSpecificRequest.of({ ServiceName }))
     const { Upstreams } = await this.#called.of(ServiceName, follow).get()
-    const called = Upstreams ?? []
-    const ids = called.map(({ Service, Port, Datacenter }) =>
-      upstreamId(servicePortName(Service, Port), Datacenter, datacenter),
+    const routes = this.#routes.get([Upstreams], () =>
+      (Upstreams ?? []).flatMap((called) => implicitRoutes(called, datacenter)),
     )
-    this.#queries.keepOnly(ids)
-    const queries = called.map((each, index) =>
+    this.#queries.keepOnly(routes.map(({ id }) => id))
+    const queries = routes.map((route) =>
       this.#queries
-        .of(ids[index]!, () => new Memo())
-        .get([trustDomain, proxy, defaults, each.MeshGateway], () => implicitUpstreamQuery(context, each)),
+        .of(route.id, () => new Memo())
+        .get([trustDomain, proxy, defaults, route.called.MeshGateway], () => implicitUpstreamQuery(context, route)),
     )
-    return { called, queries }
+    return { routes, queries }
   }
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#called, this.#queries]) part.end()
+    for (const part of [this.#called, this.#routes, this.#queries]) part.end()
   }
 }

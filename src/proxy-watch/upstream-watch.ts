@@ -2,13 +2,13 @@
  * Watches the discovery chains and endpoints of a proxy's upstreams.
  *
  * Each input and what it depends on:
- * - an upstream's chain: its query and the config entries that the chain references
+ * - an upstream's chain: its query, the config entries that the chain references, and the service's Kubernetes Service
  * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
  * - a datacenter's gateways: its federation state
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
-import { IdentityMemo } from '#base'
+import { foldCase, IdentityMemo } from '#base'
 import {
   type CheckServiceNode,
   CompiledDiscoveryChain,
@@ -16,16 +16,17 @@ import {
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, health } from '#endpoints'
+import { entrySource, health, recordOfVirtualIps, remoteRecordsOf } from '#endpoints'
 import {
   allInstancesTarget,
   type BuiltUpstream,
   buildChainClusters,
   type ChainClusters,
   chainQuery,
-  type EntrySource,
+  explicitServicePort,
   gatewayDatacenters,
   isPlaceholderChain,
+  isWholeService,
   meshGatewayModeOf,
   placeholderChain,
   type ResolvedUpstream,
@@ -33,6 +34,7 @@ import {
   upstreamChain,
   upstreamOf,
 } from '#mesh'
+import type { ReadTx } from '#state'
 import type { ChainRef, WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, REMOTE_INITIAL_WAIT_MS, type StateWatch, WatchMap } from './watches.ts'
 
@@ -62,13 +64,15 @@ const watched = new IdentityMemo<readonly DiscoveryTarget[]>()
  * because the application dials the addresses of its instances.
  */
 const watchedTargets = (
-  { name, port, datacenter, isOptional }: UpstreamQuery,
+  query: UpstreamQuery,
   chain: CompiledDiscoveryChain,
   here: string,
 ): readonly DiscoveryTarget[] =>
   watched.get([chain], () => [
     ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
-    ...(isOptional && port === '' && datacenter === here ? [allInstancesTarget(name, datacenter)] : []),
+    ...(query.isOptional && isWholeService(query) && query.datacenter === here
+      ? [allInstancesTarget(query.name, here)]
+      : []),
   ])
 
 /** The watches for all upstreams of one proxy. */
@@ -110,7 +114,7 @@ export class UpstreamWatch {
       const key = chainKey(query)
       const { part } = this.#chains.of(key, () => this.#factory.chain(key))
       return part.get(
-        (tx) => chainOf(entrySource(tx), query),
+        (tx) => chainOf(tx, query, datacenter),
         (tx) => placeholderChain(entrySource(tx), query),
       )
     })
@@ -178,11 +182,22 @@ export class UpstreamWatch {
   }
 }
 
+/** Adds the settings of the Kubernetes Service port, which only the queries of implicit upstreams already have. */
+function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): UpstreamQuery {
+  const { name, datacenter, port } = query
+  const remote = datacenter === here ? undefined : tx.federationStates.get(datacenter)
+  const record =
+    datacenter === here
+      ? recordOfVirtualIps(tx.kubernetesServices.ofService(name))
+      : remote && remoteRecordsOf(remote).get(foldCase(name))
+  return { ...query, servicePort: record && explicitServicePort(record, port) }
+}
+
 /** @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty */
-function chainOf(source: EntrySource, query: UpstreamQuery): CompiledDiscoveryChain {
+function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
-    return upstreamChain(source, query)
+    return upstreamChain(entrySource(tx), isOptional ? query : withServicePort(tx, query, here))
   } catch (error) {
     if (!isOptional) throw error
     return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })

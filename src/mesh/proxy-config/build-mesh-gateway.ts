@@ -10,11 +10,12 @@
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { servesPort } from '../named-ports.ts'
-import { portSni, serviceSni } from '../names.ts'
+import { selectionSni } from '../names.ts'
 import { plainObject } from '../opaque-config.ts'
 import { accessLogsOf } from './build-sidecar.ts'
 import { instanceEndpoints } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
+import { podInstances } from './pods.ts'
 import type { GatewayService, MeshGatewayProxyConfig } from './types.ts'
 import { configNumber } from './upstreams.ts'
 
@@ -25,6 +26,8 @@ export interface MeshGatewayServiceInputs {
   readonly service: string
   /** Empty for the service as a whole. */
   readonly subset: string
+  /** The host name of a single pod; empty for all instances. */
+  readonly host: string
   /** The name of a port; empty for the service as a whole. */
   readonly port: string
   readonly onlyPassing: boolean
@@ -91,12 +94,13 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
   })
 }
 
-/** Builds a mesh gateway's frozen config for one service or subset. */
+/** Builds a mesh gateway's frozen config for one service, subset or pod, on one port. */
 export function buildGatewayService(of: MeshGatewayServiceInputs): GatewayService {
+  const instances = of.host === '' ? of.instances : podInstances(of.instances, of.host)
   return frozen({
-    SNI: of.port === '' ? serviceSni(of.trustDomain, of) : portSni(of.trustDomain, of.port, of),
+    SNI: selectionSni(of.trustDomain, of),
     Endpoints: instanceEndpoints(
-      of.instances.filter(({ Service }) => servesPort(Service, of.port)),
+      instances.filter(({ Service }) => servesPort(Service, of.port)),
       'plain',
       of.onlyPassing,
     ),

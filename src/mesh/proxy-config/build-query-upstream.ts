@@ -75,5 +75,6 @@ export function buildQueryUpstream(
     clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
     // A prepared query upstream is reachable only through its listener, not by virtual IP.
     addresses: () => ({ shared: [], own: [] }),
+    podPorts: () => [],
   })
 }

@@ -10,8 +10,10 @@ import { frozen } from '../entries/frozen.ts'
 import { servesPort } from '../named-ports.ts'
 import { plainObject, withNormalizedKeys } from '../opaque-config.ts'
 import { clusterNames, clustersOf, splitsOf, type TargetSources } from './clusters.ts'
-import { addressesOf, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
+import { addressesOf, allInstancesTarget, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
+import { type PodPort, podInstances, podPortsOf } from './pods.ts'
 import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './types.ts'
+import { portAtTarget } from './upstream-chain.ts'
 import type { UpstreamQuery } from './upstreams.ts'
 
 /** An upstream and the clusters of its chain. */
@@ -24,6 +26,8 @@ export interface ChainClusters {
   readonly clusters: readonly ResolvedCluster[]
   /** Returns the addresses at which an application may dial the service. Computed lazily. */
   readonly addresses: () => InstanceAddresses
+  /** Returns the ports at which an application may dial the service's pods. Computed lazily. */
+  readonly podPorts: () => readonly PodPort[]
 }
 
 /**
@@ -60,33 +64,55 @@ export function upstreamOf(
 }
 
 /** The fields of an upstream query that determine its chain and clusters. */
-export type ChainQuery = Pick<UpstreamQuery, 'name' | 'port' | 'datacenter' | 'chain' | 'isOptional'>
+export type ChainQuery = Pick<
+  UpstreamQuery,
+  'name' | 'port' | 'host' | 'servicePort' | 'datacenter' | 'chain' | 'isOptional'
+>
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
-export const chainQuery = ({ name, port, datacenter, chain, isOptional }: UpstreamQuery): ChainQuery => ({
-  ...{ name, port, datacenter, chain },
+export const chainQuery = ({
+  name,
+  port,
+  host,
+  servicePort,
+  datacenter,
+  chain,
+  isOptional,
+}: UpstreamQuery): ChainQuery => ({
+  ...{ name, port, host, servicePort, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
 /** Builds the frozen clusters of an upstream's chain. */
 export function buildChainClusters(
-  { name, port, datacenter, chain: { trustDomain } }: ChainQuery,
+  query: ChainQuery,
   chain: CompiledDiscoveryChain,
   sources: TargetSources,
 ): ChainClusters {
+  const { name, host = '', datacenter } = query
   const instances: EndpointSources['instances'] = (target) => {
-    const all = sources.instances(target)
+    const all = host === '' ? sources.instances(target) : podInstances(sources.instances(target), host)
+    const port = portAtTarget(query, target)
     return port === '' ? all : all.filter(({ Service }) => servesPort(Service, port))
   }
-  const clusters = clustersOf(chain, trustDomain, { ...sources, instances })
-  // Instance addresses map to the service as a whole, not to a named port.
+  const clusters = clustersOf(chain, query.chain.trustDomain, { ...sources, instances })
   let known: InstanceAddresses | undefined
   const addresses = () => {
-    known ??= port === '' ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
+    known ??= isWholeService(query) ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
     return known
   }
-  return frozen({ clusters: [...clusters.values()], addresses })
+  let knownPods: readonly PodPort[] | undefined
+  const podPorts = () => {
+    const isListed = isWholeService(query) && datacenter === sources.datacenter
+    knownPods ??= isListed ? podPortsOf(sources.instances(allInstancesTarget(name, datacenter))) : []
+    return knownPods
+  }
+  return frozen({ clusters: [...clusters.values()], addresses, podPorts })
 }
+
+/** Whether an upstream stands for its service as a whole, and so may receive the addresses of all instances. */
+export const isWholeService = ({ port, host, servicePort }: ChainQuery): boolean =>
+  !host && (port === '' || servicePort?.isMain === true)
 
 /**
  * Reads an upstream's circuit breaker limits. Config entries use keys like `MaxConnections`, registrations

@@ -139,25 +139,23 @@ export function addressesOf(name: string, datacenter: string, sources: EndpointS
   const instances = datacenter === sources.datacenter ? sources.instances(allInstancesTarget(name, datacenter)) : []
   // A terminating gateway's address is shared by many services.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
-  const distinct = (addresses: readonly (string | undefined)[]) =>
-    [
-      ...new Set(
-        addresses.flatMap((address) =>
-          address && isIP(address) && isDialable(address) ? [canonicalHost(address)] : [],
-        ),
-      ),
-    ].sort()
   return {
-    shared: distinct(
+    shared: distinctIps(
       instances.flatMap(({ Service }) =>
         [SHARED_TAG, DUAL_STACK_TAGS.virtual].map((tag) => Service?.TaggedAddresses?.[tag]?.Address),
       ),
     ),
-    own: distinct(
-      inMesh.flatMap(({ Node, Service }) => [
-        Service?.Address || Node?.Address,
-        Service?.TaggedAddresses?.[DUAL_STACK_TAGS.instance]?.Address,
-      ]),
-    ),
+    own: distinctIps(inMesh.flatMap(instanceIps)),
   }
 }
+
+/** Returns an instance's own IP addresses, in canonical form. */
+export const instanceIps = ({ Node, Service }: CheckServiceNode): readonly string[] =>
+  distinctIps([Service?.Address || Node?.Address, Service?.TaggedAddresses?.[DUAL_STACK_TAGS.instance]?.Address])
+
+const distinctIps = (addresses: readonly (string | undefined)[]): string[] =>
+  [
+    ...new Set(
+      addresses.flatMap((address) => (address && isIP(address) && isDialable(address) ? [canonicalHost(address)] : [])),
+    ),
+  ].sort()

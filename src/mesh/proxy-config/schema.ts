@@ -229,11 +229,27 @@ const PublicListener = withLegacyForm(
 const exposed = { Path: string, ListenerPort: number, LocalPathPort: number, Protocol: string }
 const ExposedPath: Struct<ruleset.ExposedPath> = struct('ExposedPath', exposed)
 const ExposedCheck: Struct<ruleset.ExposedCheck> = struct('ExposedCheck', { ...exposed, Callers: items(string) })
+const AddressPort: Struct<ruleset.AddressPort> = struct('AddressPort', { Address: string, Port: number })
 const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules', {
   Port: number,
   MeshOnly: bool,
+  RoutesPorts: bool,
   Upstreams: items(
-    struct('TransparentUpstream', { Upstream, Addresses: items(string), InstanceAddresses: items(string) }),
+    struct('TransparentUpstream', {
+      Upstream,
+      Addresses: items(string),
+      AddressPorts: items(AddressPort),
+      InstanceAddresses: items(string),
+    }),
+  ),
+  ClusterIPs: items(string),
+  Pods: items(
+    struct('TransparentPods', {
+      Service: string,
+      PortName: string,
+      SidecarPort: number,
+      AddressPorts: items(AddressPort),
+    }),
   ),
   Destinations: items(
     struct('TransparentDestination', {

@@ -3,16 +3,18 @@
  * addresses route to terminating gateways.
  *
  * Each address has one destination, however the address is spelled. Virtual IPs assigned by this datacenter or by an
- * operator take precedence, so that a service cannot hijack the traffic of another service by claiming that service's
- * address. If two services claim the same address, the older service keeps it.
+ * operator come first, then the ClusterIPs of Kubernetes Services, so that a service cannot hijack the traffic of another
+ * service by claiming that service's address. If two services claim the same address, the older service keeps it.
  */
-import { canonicalHost } from '#base'
+import { canonicalHost, IdentityMemo } from '#base'
 import type { VirtualUpstream } from '#codec'
 import { serverNameProblem } from '../entries/envoy/values.ts'
 import { destinationSni } from '../names.ts'
+import { POD_UID_META } from '../pod-registration.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { isDialable } from './endpoints.ts'
-import type { TransparentDestination, TransparentRules, TransparentUpstream } from './types.ts'
+import { clusterIpsOf, type ImplicitRoute } from './implicit-routes.ts'
+import type { TransparentDestination, TransparentPods, TransparentRules, TransparentUpstream } from './types.ts'
 import { hasChain, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
 
 /** The default port that outbound connections are redirected to. */
@@ -21,11 +23,8 @@ const NS_PER_MS = 1e6
 
 /** A sidecar's implicit upstreams. */
 export interface TransparentInputs {
-  readonly called: readonly VirtualUpstream[]
-  /**
-   * One upstream for each service in `called`, in the same order. Each is the result of buildUpstream() for that
-   * service's implicitUpstreamQuery().
-   */
+  readonly routes: readonly ImplicitRoute[]
+  /** The result of buildUpstream() for the implicitUpstreamQuery() of each route, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
 }
 
@@ -37,27 +36,37 @@ export const isTransparent = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy'
  * Returns the upstream query for a service that is reachable by virtual IP. Settings of a matching explicit upstream
  * apply too.
  */
-export function implicitUpstreamQuery(context: UpstreamContext, called: VirtualUpstream): UpstreamQuery {
-  const { Service, Port, Datacenter, MeshGateway } = called
+export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitRoute): UpstreamQuery {
+  const { id, port, servicePort } = route
+  const { Service, Host, Datacenter, MeshGateway } = route.called
   const named = context.proxy.Proxy.Upstreams?.find(
     (upstream) =>
       hasChain(upstream) &&
       upstream.DestinationName === Service &&
-      upstream.DestinationPort === Port &&
+      upstream.DestinationPort === (servicePort?.isMain ? '' : port) &&
       (upstream.Datacenter || context.datacenter) === Datacenter,
   )
-  const question = upstreamQueryFor(context, { name: Service, port: Port, datacenter: Datacenter }, named)
+  const question = upstreamQueryFor(context, { name: Service, port, datacenter: Datacenter }, named)
   const { overrideMeshGatewayMode } = question.chain
   const isAway = Datacenter !== context.datacenter
   return {
     ...question,
+    ...{ id, host: Host || undefined, servicePort },
     chain: { ...question.chain, overrideMeshGatewayMode: overrideMeshGatewayMode || (isAway ? MeshGateway : '') },
-    listener: { Name: question.id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
+    listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
     isOptional: true,
   }
 }
 
-const NONE: TransparentRules = { Port: 0, MeshOnly: false, Upstreams: [], Destinations: [] }
+const NONE: TransparentRules = {
+  Port: 0,
+  MeshOnly: false,
+  RoutesPorts: false,
+  Upstreams: [],
+  ClusterIPs: [],
+  Pods: [],
+  Destinations: [],
+}
 
 /** Builds the routing rules for connections that use no explicit upstream. */
 export function transparentRules(
@@ -71,7 +80,10 @@ export function transparentRules(
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
-    Upstreams: withAddresses(pairs.filter(isInMesh)),
+    // A pod routes by port from its start, because a later switch would drain its connections.
+    RoutesPorts:
+      context.proxy.Meta?.[POD_UID_META] !== undefined || pairs.some(({ called }) => called.Kubernetes?.length),
+    ...meshRules(pairs.filter(isInMesh)),
     Destinations: destinationsOf(context, pairs),
   }
 }
@@ -88,25 +100,36 @@ export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): re
  * Returns the memoization key for the transparent proxy rules: the list of values that the rules depend on. An
  * unchanged value is always the same object, so keys can be compared by object identity.
  */
-export const transparentMemoKey = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
-  upstreams.flatMap(({ upstream, clusters, addresses }, index) => {
-    const { Address, Manual, Destination, DialedDirectly, CreateIndex } = called[index]!
-    const own = [CreateIndex, Address, ...(Manual ?? []), Destination?.Port, ...(Destination?.Addresses ?? [])].join()
-    return [upstream, own, addresses().shared.join(), DialedDirectly && addresses().own.join(), Destination && clusters]
+export const transparentMemoKey = ({ routes, upstreams }: TransparentInputs): readonly unknown[] =>
+  upstreams.flatMap(({ upstream, clusters, addresses, podPorts }, index) => {
+    const route = routes[index]!
+    const { Destination, DialedDirectly } = route.called
+    if (!route.isFallback) return [upstream, contentOf(route)]
+    return [
+      ...[upstream, contentOf(route), addresses().shared.join(), DialedDirectly && addresses().own.join()],
+      ...[hasDialablePods(route.called) && contentOf(podPorts()), Destination && clusters],
+    ]
   })
 
+/** Memoized, because the key is computed for all upstreams whenever one endpoint changes. */
+const contents = new IdentityMemo<string>()
+const contentOf = (value: object): string => contents.get([value], () => JSON.stringify(value))
+
 interface Pair {
+  readonly route: ImplicitRoute
   readonly called: VirtualUpstream
   readonly built: BuiltUpstream
 }
 
 /** Returns the upstreams that have a cluster and whose names Envoy accepts. */
-const pairsOf = ({ called, upstreams }: TransparentInputs): Pair[] =>
-  called.flatMap((each, index) => {
+const pairsOf = ({ routes, upstreams }: TransparentInputs): Pair[] =>
+  routes.flatMap((route, index) => {
     const built = upstreams[index]
     if (built === undefined || built.upstream.Splits.length === 0) return []
     const targets = Object.values(built.upstream.Chain.Targets ?? {})
-    return targets.some((target) => serverNameProblem(target?.SNI ?? '')) ? [] : [{ called: each, built }]
+    return targets.some((target) => serverNameProblem(target?.SNI ?? ''))
+      ? []
+      : [{ route, called: route.called, built }]
   })
 
 const isInMesh = ({ called }: Pair): boolean => called.Destination === null
@@ -118,19 +141,64 @@ const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
 const assignedTo = ({ called }: Pair): readonly string[] =>
   [called.Address, ...(called.Manual ?? [])].filter(isDialable).map(canonicalHost)
 
-function withAddresses(pairs: readonly Pair[]): TransparentUpstream[] {
-  const taken = new Set(pairs.map(({ called }) => called.Address))
-  const byAge = oldestFirst(pairs)
+const clusterIpsOfService = ({ called }: Pair): readonly string[] => (called.Kubernetes ?? []).flatMap(clusterIpsOf)
+
+/** Whether the application may dial the service's pods at their own IPs and target ports. */
+const hasDialablePods = ({ Kubernetes, DialedDirectly }: VirtualUpstream): boolean =>
+  (Kubernetes ?? []).some((record) => DialedDirectly || record.DialedDirectly)
+
+function meshRules(pairs: readonly Pair[]): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'Pods'> {
+  const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
+  const taken = new Set(byAge.map(({ called }) => called.Address))
   const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
-    new Map(byAge.map((pair) => [pair, addressesOf(pair).filter((each) => !taken.has(each) && taken.add(each))]))
+    new Map(byAge.map((pair) => [pair.called, addressesOf(pair).filter((each) => !taken.has(each) && taken.add(each))]))
   const manual = claim(assignedTo)
+  const clusterIps = claim(clusterIpsOfService)
   const shared = claim(({ built }) => built.addresses().shared)
+  const Pods = podRules(byAge, taken)
   const own = claim(({ called, built }) => (called.DialedDirectly ? built.addresses().own : []))
-  return pairs.map((pair) => ({
-    Upstream: pair.built.upstream,
-    Addresses: [pair.called.Address, ...(manual.get(pair) ?? []), ...(shared.get(pair) ?? [])].sort(),
-    InstanceAddresses: own.get(pair) ?? [],
+  const rules = pairs.map(({ called, route, built }): TransparentUpstream => {
+    const virtual = manual.has(called) ? [called.Address, ...manual.get(called)!] : []
+    const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
+    return {
+      Upstream: built.upstream,
+      Addresses: [
+        ...(route.isFallback ? [...virtual, ...(shared.get(called) ?? [])] : []),
+        ...ofCluster.flatMap(({ address, port }) => (port === 0 ? address : [])),
+      ],
+      AddressPorts: [
+        ...virtual.flatMap((Address) => route.virtualPorts.map((Port) => ({ Address, Port }))),
+        ...ofCluster.flatMap(({ address, port }) => (port === 0 ? [] : { Address: address, Port: port })),
+      ],
+      InstanceAddresses: (route.isFallback && own.get(called)) || [],
+    }
+  })
+  // The virtual IP of a named port leads to the same upstream as the Service's port.
+  const Upstreams = [...Map.groupBy(rules, ({ Upstream }) => Upstream.ID).values()].map((same) => ({
+    Upstream: same[0]!.Upstream,
+    Addresses: same.flatMap(({ Addresses }) => Addresses).sort(),
+    AddressPorts: same.flatMap(({ AddressPorts }) => AddressPorts),
+    InstanceAddresses: same.flatMap(({ InstanceAddresses }) => InstanceAddresses),
   }))
+  return { Upstreams, ClusterIPs: [...clusterIps.values()].flat(), Pods }
+}
+
+/** A port of a pod is dialed as the oldest callable service that has the port. */
+function podRules(byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
+  const claimed = new Set<string>()
+  return byAge.flatMap(({ called, built }) => {
+    if (!hasDialablePods(called)) return []
+    const free = built.podPorts().filter(({ address, port }) => {
+      const key = `${address} ${port}`
+      return !taken.has(address) && !claimed.has(key) && claimed.add(key)
+    })
+    return [...Map.groupBy(free, ({ name, sidecarPort }) => `${name} ${sidecarPort}`).values()].map((same) => ({
+      Service: called.Service,
+      PortName: same[0]!.name,
+      SidecarPort: same[0]!.sidecarPort,
+      AddressPorts: same.map(({ address, port }) => ({ Address: address, Port: port })),
+    }))
+  })
 }
 
 function destinationsOf(
@@ -138,7 +206,9 @@ function destinationsOf(
   pairs: readonly Pair[],
 ): TransparentDestination[] {
   const found = new Map<string, TransparentDestination>()
-  const assigned = new Set(pairs.filter(isInMesh).flatMap(assignedTo))
+  const assigned = new Set(
+    pairs.filter(isInMesh).flatMap((pair) => [...assignedTo(pair), ...clusterIpsOfService(pair)]),
+  )
   for (const { called, built } of oldestFirst(pairs)) {
     const { Service, Datacenter, Destination } = called
     const target = built.clusters[0]?.Targets[0]

@@ -218,18 +218,44 @@ export interface TransparentRules {
    * destination.
    */
   readonly MeshOnly: boolean
+  /**
+   * Whether connections are routed by address and port. True for a Kubernetes pod, and for any sidecar that may call a
+   * Kubernetes Service. Otherwise `AddressPorts`, `ClusterIPs` and `Pods` are empty.
+   */
+  readonly RoutesPorts: boolean
   readonly Upstreams: readonly TransparentUpstream[]
+  /** The addresses at which a connection is refused unless an upstream lists the address or its port. */
+  readonly ClusterIPs: readonly string[]
+  readonly Pods: readonly TransparentPods[]
   readonly Destinations: readonly TransparentDestination[]
 }
 
-/** A service that the application can reach by virtual IP. Each address belongs to only one upstream. */
+/** A service that the application can reach by virtual IP. Each address and port leads to only one upstream. */
 export interface TransparentUpstream {
   /** The implicit upstream, which has no listener of its own. */
   readonly Upstream: ResolvedUpstream
-  /** The service's virtual IPs. */
+  /** The addresses that lead to the upstream on every port that no upstream lists in `AddressPorts`. */
   readonly Addresses: readonly string[]
+  readonly AddressPorts: readonly AddressPort[]
   /** Addresses of individual instances, which are dialed directly. */
   readonly InstanceAddresses: readonly string[]
+}
+
+/** The original destination of a connection. */
+export interface AddressPort {
+  readonly Address: string
+  readonly Port: number
+}
+
+/** One port of a service's pods, which the application dials at their own IPs. */
+export interface TransparentPods {
+  readonly Service: string
+  /** The named port; empty for the default port. */
+  readonly PortName: string
+  /** The port on which the pods' sidecars accept mTLS connections. */
+  readonly SidecarPort: number
+  /** The pods' IPs, each with the port on which that pod's application listens. */
+  readonly AddressPorts: readonly AddressPort[]
 }
 
 /** An external address that is reached through terminating gateways. */

@@ -1,16 +1,29 @@
 /**
  * Compiles the discovery chain of an upstream.
  *
- * Routers, splitters and resolvers apply to a service as a whole. An upstream with a named port bypasses them and is
- * proxied at L4 to the instances that have that port.
+ * Resolvers apply to every port of a Kubernetes Service, and routers and splitters to its L7 ports. An upstream that
+ * selects a single pod, or a named port of any other service, bypasses all three and is proxied at L4.
  */
-import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
+import {
+  type CompiledDiscoveryChain,
+  DiscoveryGraphNode,
+  DiscoveryRoute,
+  type DiscoveryTarget,
+  LoadBalancer,
+  RouteDestination,
+  ServiceDefaults,
+  ServiceRoute,
+} from '#codec'
 import { compileChain } from '../chains/compile.ts'
+import { serviceProtocol } from '../chains/context.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
-import { portSni } from '../names.ts'
-import type { UpstreamQuery } from './upstreams.ts'
+import { isL7Protocol, selectionSni } from '../names.ts'
+import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
+
+type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort'>
 
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
+const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
 
 const defaultsOf = (source: EntrySource): EntrySource => ({
   get: (kind, name) => (DEFAULTS_KINDS.has(kind) ? source.get(kind, name) : undefined),
@@ -25,10 +38,7 @@ const PLACEHOLDER_CLUSTER_PREFIX = 'invalid'
  * without endpoints. A chain with no cluster at all would get no route, and a gateway would then send the service's
  * requests to the next matching route.
  */
-export const placeholderChain = (
-  source: EntrySource,
-  question: Pick<UpstreamQuery, 'chain' | 'port'>,
-): CompiledDiscoveryChain => ({
+export const placeholderChain = (source: EntrySource, question: Query): CompiledDiscoveryChain => ({
   ...upstreamChain(defaultsOf(source), question),
   CustomizationHash: PLACEHOLDER_CLUSTER_PREFIX,
 })
@@ -42,17 +52,117 @@ export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
  *
  * @throws CHAIN_INVALID, CHAIN_TOO_LARGE
  */
-export function upstreamChain(
-  source: EntrySource,
-  { chain, port }: Pick<UpstreamQuery, 'chain' | 'port'>,
-): CompiledDiscoveryChain {
-  if (port === '') return compileChain(source, chain)
-  const compiled = compileChain(defaultsOf(source), { ...chain, overrideProtocol: 'tcp' })
-  const atPort = (target: DiscoveryTarget | null) => {
-    if (target === null) return null
-    const SNI = portSni(chain.trustDomain, port, { service: target.Service, datacenter: target.Datacenter })
-    return { ...target, SNI, Name: SNI }
+export function upstreamChain(source: EntrySource, query: Query): CompiledDiscoveryChain {
+  const { chain, port, host = '', servicePort } = query
+  if (host !== '') {
+    const pod = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
+    return withClusterPrefix(pod, [`pod_${host}`, port && `port_${port}`])
   }
-  const targets = Object.entries(compiled.Targets ?? {}).map(([id, target]) => [id, atPort(target)] as const)
-  return { ...compiled, CustomizationHash: '', Targets: Object.fromEntries(targets) }
+  if (servicePort) return servicePortChain(source, query, servicePort)
+  if (port === '') return compileChain(source, chain)
+  const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
+  return { ...compiled, Targets: mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI })) }
 }
+
+/**
+ * Returns the named port that an upstream reaches on one target of its chain. The main port of a Kubernetes Service
+ * leads to the default port of other services and datacenters.
+ */
+export function portAtTarget({ chain, port, servicePort }: Query, { Service, Datacenter }: DiscoveryTarget): string {
+  const isOwn = Service === chain.service && Datacenter === chain.datacenter
+  return servicePort?.isMain && !isOwn ? '' : port
+}
+
+function servicePortChain(source: EntrySource, query: Query, settings: ServicePortSettings): CompiledDiscoveryChain {
+  const { chain, port } = query
+  const ofEntries = serviceProtocol(source, chain.service)
+  const protocol = portProtocol(source, query, settings)
+  let compiled = withSelectionSnis(protocol ? compileAs(protocol, source, query) : compileChain(source, chain), query)
+  if (isL7Protocol(protocol)) compiled = withoutDefaultTimeouts(compiled)
+  if (settings.hasAffinity) compiled = withAffinity(compiled)
+  // The prefix lists whatever makes a cluster differ from the service's plain cluster.
+  const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
+  return withClusterPrefix(compiled, [
+    port && `${settings.isMain ? 'main' : 'port'}_${port}`,
+    hasOtherCodec ? upstreamCodec(protocol) : '',
+    settings.hasAffinity ? 'affinity' : '',
+  ])
+}
+
+/** Returns the protocol that a Service's port has by itself; empty if config entries or the upstream determine it. */
+function portProtocol(source: EntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
+  if (!isMain) return protocol || 'tcp'
+  if (source.get('service-defaults', chain.service)?.Protocol) return ''
+  const { overrideProtocol: override = '' } = chain
+  // The defaults of an explicit upstream repeat the L7 protocol of proxy-defaults as an override.
+  const isInherited = override === '' || (override !== 'tcp' && override === serviceProtocol(source, chain.service))
+  return isInherited ? protocol : ''
+}
+
+const upstreamCodec = (protocol: string): string => (protocol === 'http2' || protocol === 'grpc' ? 'http2' : 'plain')
+
+/**
+ * Compiles a chain as if all its services had the given protocol. Unlike a protocol override, this leaves the
+ * customization hash, and so the cluster names, unchanged.
+ */
+function compileAs(Protocol: string, source: EntrySource, { chain }: Query): CompiledDiscoveryChain {
+  const get: EntrySource['get'] = (kind, name) => {
+    if (L7_KINDS.has(kind) && !isL7Protocol(Protocol)) return undefined
+    if (kind !== 'service-defaults') return source.get(kind, name)
+    const defaults = source.get('service-defaults', name) ?? ServiceDefaults.of({ Name: name })
+    // The cast is safe: the kind is service-defaults.
+    return { ...defaults, Protocol } as never
+  }
+  return compileChain({ get, all: (kind) => source.all(kind) }, { ...chain, overrideProtocol: '' })
+}
+
+const mapValues = <T>(record: Readonly<Record<string, T | null>> | null, change: (value: T) => T) =>
+  Object.fromEntries(Object.entries(record ?? {}).map(([key, value]) => [key, value && change(value)]))
+
+function withSelectionSnis(compiled: CompiledDiscoveryChain, query: Query): CompiledDiscoveryChain {
+  const { host = '', chain } = query
+  const Targets = mapValues(compiled.Targets, (target) => {
+    const port = portAtTarget(query, target)
+    if (target.Peer !== '' || (port === '' && host === '')) return target
+    const { Service: service, ServiceSubset: subset, Datacenter: datacenter } = target
+    return { ...target, SNI: selectionSni(chain.trustDomain, { service, subset, datacenter, host, port }) }
+  })
+  return { ...compiled, Targets }
+}
+
+/** Cluster names keep Consul's form `<prefix>~<service SNI>`, from which Envoy extracts the tags of its statistics. */
+const withClusterPrefix = (chain: CompiledDiscoveryChain, parts: readonly string[]): CompiledDiscoveryChain => ({
+  ...chain,
+  CustomizationHash: [...parts, chain.CustomizationHash].filter((part) => part !== '').join('_'),
+})
+
+/** In config entries, a negative timeout disables the timeout. */
+const DISABLED_NS = -1_000_000
+
+/** Disables the request timeouts and idle timeouts that are not configured. Only a route has an idle timeout. */
+function withoutDefaultTimeouts(chain: CompiledDiscoveryChain): CompiledDiscoveryChain {
+  const Nodes = mapValues(chain.Nodes, ({ Resolver, ...node }) => ({
+    ...node,
+    Resolver: Resolver && { ...Resolver, RequestTimeout: Resolver.RequestTimeout || DISABLED_NS },
+  }))
+  const routes = Nodes[chain.StartNode]?.Routes ?? [DiscoveryRoute.of({ NextNode: chain.StartNode })]
+  const Routes = routes.map((route) => {
+    const definition = route?.Definition ?? ServiceRoute.of()
+    const destination = definition.Destination ?? RouteDestination.of()
+    const Destination = { ...destination, IdleTimeout: destination.IdleTimeout || DISABLED_NS }
+    return route && { ...route, Definition: { ...definition, Destination } }
+  })
+  const Name = `${chain.ServiceName}.default.default`
+  const StartNode = `router:${Name}`
+  const router = DiscoveryGraphNode.of({ Type: 'router', Name, Routes })
+  return { ...chain, StartNode, Nodes: { ...Nodes, [StartNode]: router } }
+}
+
+const BY_SOURCE_IP = LoadBalancer.of({ Policy: 'ring_hash', HashPolicies: [{ SourceIP: true, Field: '', FieldValue: '', CookieConfig: null, Terminal: false }] })
+
+const withAffinity = (chain: CompiledDiscoveryChain): CompiledDiscoveryChain => ({
+  ...chain,
+  Nodes: mapValues(chain.Nodes, (node) =>
+    node.Resolver ? { ...node, LoadBalancer: node.LoadBalancer ?? BY_SOURCE_IP } : node,
+  ),
+})

@@ -10,6 +10,15 @@ import type { UpstreamListener } from './types.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
+/** The settings of the Kubernetes Service port that an upstream calls. */
+export interface ServicePortSettings {
+  /** From `appProtocol`; empty if the Service specifies none. */
+  readonly protocol: string
+  readonly isMain: boolean
+  /** Whether connections from one client IP go to the same pod. */
+  readonly hasAffinity: boolean
+}
+
 /** One upstream of a sidecar, with the request for its discovery chain. */
 export interface UpstreamQuery {
   /** The upstream ID, which is also the key of its chain, such as `web` or `web?dc=dc1`. */
@@ -17,6 +26,9 @@ export interface UpstreamQuery {
   readonly name: string
   /** A named port; empty for the service as a whole. */
   readonly port: string
+  /** The host name of a single pod. */
+  readonly host?: string | undefined
+  readonly servicePort?: ServicePortSettings | undefined
   /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
   readonly chain: ChainRequest

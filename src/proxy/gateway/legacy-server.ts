@@ -67,6 +67,7 @@ export async function gatewayConfigFromCatalog(
         trustDomain,
         service: name,
         subset: '',
+        host: '',
         port: '',
         onlyPassing: false,
         instances,

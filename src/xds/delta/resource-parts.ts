@@ -6,6 +6,7 @@
  * service. If the match condition itself is invalid, only its valid portion is kept.
  */
 import { typed } from '../messages.ts'
+import { CLOSE_CONNECTION_FILTER } from '../resources/http-manager.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf } from '../resources/values.ts'
 import type { DivisibleKind } from './types.ts'
@@ -70,11 +71,6 @@ export function withEncodableParts(
     choice.push([value, ...closed].find(isWritable))
   }
   return serves(choice) ? assemble(choice) : undefined
-}
-
-const CLOSE_CONNECTION_FILTER = {
-  name: 'envoy.filters.network.direct_response',
-  typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
 }
 
 function splitListener({ filter_chains: chains = [], ...frame }: Listener): SplitResource {
@@ -229,7 +225,7 @@ export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResourc
     return {
       ...frame,
       ...PROBE_LISTENER_FIELDS,
-      filter_chains: chains.length > 0 ? chains : [{ filters: [CLOSE_CONNECTION_FILTER] }],
+      filter_chains: chains.length > 0 ? chains : [{ name: PROBE_LISTENER, filters: [CLOSE_CONNECTION_FILTER] }],
     }
   }
   const routes: RouteConfiguration = resource

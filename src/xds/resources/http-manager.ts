@@ -58,10 +58,16 @@ export function httpConnectionManager({
   }
 }
 
+/** A terminal filter that closes every connection. */
+export const CLOSE_CONNECTION_FILTER: Filter = {
+  name: 'envoy.filters.network.direct_response',
+  typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+}
+
 /** The destination of a TCP proxy. */
 export type TcpDestination = Pick<
   Message<'envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'>,
-  'cluster' | 'weighted_clusters' | 'max_connect_attempts'
+  'cluster' | 'weighted_clusters' | 'max_connect_attempts' | 'hash_policy'
 >
 
 /** Builds a TCP proxy filter. */

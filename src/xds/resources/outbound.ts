@@ -75,8 +75,15 @@ export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
 export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
-  if (!isL7Protocol(Protocol)) return tcpProxyWithRetries(statPrefix, tcpDestination(Splits))
+  if (!isL7Protocol(Protocol))
+    return tcpProxyWithRetries(statPrefix, { ...tcpDestination(Splits), ...tcpHashPolicy(upstream) })
   return httpConnectionManager({ statPrefix, protocol: Protocol, routes })
+}
+
+/** The source IP is the only hash policy that applies to a TCP connection. */
+function tcpHashPolicy({ Chain }: ResolvedUpstream): TcpDestination {
+  const policies = Chain.Nodes?.[Chain.StartNode]?.LoadBalancer?.HashPolicies ?? []
+  return policies.some(({ SourceIP }) => SourceIP) ? { hash_policy: [{ source_ip: {} }] } : {}
 }
 
 function tcpDestination(splits: ResolvedUpstream['Splits']): TcpDestination {

@@ -3,9 +3,17 @@
  * which routes them by original destination.
  */
 import { isIP } from 'node:net'
-import { type SidecarConfig, serviceSni, serviceSpiffeId, type TransparentUpstream } from '#mesh'
+import {
+  type SidecarConfig,
+  selectionSni,
+  serviceSni,
+  serviceSpiffeId,
+  type TransparentPods,
+  type TransparentUpstream,
+} from '#mesh'
+import { type AddressedChain, type ListenerRouting, matcherRouting } from './destination-matcher.ts'
 import { destinationChains, destinationClusters, inspectors } from './destinations.ts'
-import { tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
+import { CLOSE_CONNECTION_FILTER, tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
 import { routeConfigName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { upstreamTls } from './tls.ts'
@@ -20,22 +28,44 @@ const CONNECT_TIMEOUT_MS = 5_000
  * returned if there are no filter chains. Redirected connections are then refused.
  */
 export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
-  const { Port, MeshOnly, Upstreams, Destinations } = proxyConfig.Transparent
-  const inMesh = Upstreams.flatMap((each) => upstreamChains(proxyConfig, each))
-  const outside = destinationChains(proxyConfig)
-  const chains = [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
-  if (Port === 0 || (MeshOnly && chains.length === 0)) return []
+  const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
+  if (Port === 0) return []
+  const routing = RoutesPorts ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
+  if (MeshOnly && routing.filter_chains?.length === 0) return []
   const passing = { filters: [tcpProxy(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
   return [
     {
       name: `outbound_listener:${ADDRESS}:${Port}`,
       address: addressOf({ Address: ADDRESS, Port }),
-      filter_chains: chains,
+      ...routing,
       listener_filters: [ORIGINAL_DESTINATION, ...inspectors(Destinations)],
       traffic_direction: 'OUTBOUND',
       ...(MeshOnly ? {} : { default_filter_chain: passing }),
     },
   ]
+}
+
+/** Returns filter chains that each carry their own match, as in Consul. */
+function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
+  const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
+    ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: prefixes(addresses) }, filters }),
+  )
+  const outside = destinationChains(proxyConfig)
+  return [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
+}
+
+/** Returns named filter chains, and the matcher that selects among them. */
+function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
+  const { Upstreams, Pods, ClusterIPs } = proxyConfig.Transparent
+  const pods = Pods.map((each): AddressedChain => {
+    const cluster = podsName(proxyConfig, each)
+    const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
+    const filters = [tcpProxyWithRetries(statPrefix, { cluster })]
+    return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
+  })
+  const refused = { name: 'refused', filters: [CLOSE_CONNECTION_FILTER], addresses: ClusterIPs, addressPorts: [] }
+  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
+  return matcherRouting(inMesh, destinationChains(proxyConfig))
 }
 
 /**
@@ -61,25 +91,26 @@ const prefixes = (addresses: readonly string[]) =>
 
 function upstreamChains(
   proxyConfig: SidecarConfig,
-  { Upstream, Addresses, InstanceAddresses }: TransparentUpstream,
-): FilterChain[] {
+  { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentUpstream,
+): AddressedChain[] {
   const { TrustDomain, Datacenter } = proxyConfig
   const filter = upstreamFilter(Upstream, routeConfigName(proxyConfig, Upstream))
-  const whole = { filter_chain_match: { prefix_ranges: prefixes(Addresses) }, filters: [filter] }
+  const whole = { name: `upstream~${Upstream.ID}`, filters: [filter], addresses: Addresses, addressPorts: AddressPorts }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
   const filters = [tcpProxyWithRetries(upstreamStatPrefix(Upstream), { cluster })]
-  return [whole, { filter_chain_match: { prefix_ranges: prefixes(InstanceAddresses) }, filters }]
+  return [whole, { name: cluster, filters, addresses: InstanceAddresses, addressPorts: [] }]
 }
 
 /** Returns the clusters that only redirected connections use. */
 export function transparentClusters(proxyConfig: SidecarConfig): Cluster[] {
-  const { Port, MeshOnly, Upstreams } = proxyConfig.Transparent
+  const { Port, MeshOnly, Upstreams, Pods } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
   return [
     ...(MeshOnly ? [] : [originalDestination(PASSTHROUGH_CLUSTER)]),
     ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
+    ...Pods.map((each) => podsCluster(proxyConfig, each)),
     ...destinationClusters(proxyConfig),
   ]
 }
@@ -100,5 +131,27 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
   return {
     ...originalDestination(instancesName(sni)),
     transport_socket: upstreamTls(Service, sni, [identity], TLS.Outgoing),
+  }
+}
+
+/** The name lists no pod, so the cluster and its filter chain stay unchanged while pods come and go. */
+function podsName(
+  { TrustDomain, Datacenter }: SidecarConfig,
+  { Service, PortName, SidecarPort }: TransparentPods,
+): string {
+  const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
+  return `pods_${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
+}
+
+/** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
+function podsCluster(proxyConfig: SidecarConfig, pods: TransparentPods): Cluster {
+  const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
+  const { Service: service, PortName: port, SidecarPort } = pods
+  const sni = selectionSni(TrustDomain, { service, datacenter, subset: '', host: '', port })
+  const identity = serviceSpiffeId(TrustDomain, datacenter, service)
+  return {
+    ...originalDestination(podsName(proxyConfig, pods)),
+    original_dst_lb_config: { upstream_port_override: SidecarPort },
+    transport_socket: upstreamTls(proxyConfig.Service, sni, [identity], TLS.Outgoing),
   }
 }

@@ -1,0 +1,49 @@
+/**
+ * Individual pods of a service, which callers select by host name or dial at their own IPs. Peers must reach each other
+ * before they are ready, so readiness does not count here.
+ */
+import type { CheckServiceNode } from '#codec'
+import { portProblem } from '../entries/field-checks.ts'
+import { isPortName, namedPorts } from '../named-ports.ts'
+import { POD_HOSTNAME_META } from '../pod-registration.ts'
+import { instanceIps } from './endpoints.ts'
+
+/** Returns the host name of an instance's pod; empty unless the instance has one that is a DNS label. */
+export function podHostName({ Service }: CheckServiceNode): string {
+  const host = Service?.Meta?.[POD_HOSTNAME_META] ?? ''
+  return isPortName(host) ? host : ''
+}
+
+/**
+ * Returns the instances with a host name, as healthy ones. A deleted pod may still be registered beside its
+ * replacement, so an instance that is not ready is omitted if another one is ready.
+ */
+export function podInstances(instances: readonly CheckServiceNode[], host: string): readonly CheckServiceNode[] {
+  const named = instances.filter((instance) => podHostName(instance) === host)
+  const ready = named.filter(({ Checks }) => !Checks?.some(({ Status }) => Status === 'critical'))
+  return ready.length > 0 ? ready : named.map((instance) => ({ ...instance, Checks: [] }))
+}
+
+/** A port on which a pod's application listens. */
+export interface PodPort {
+  readonly address: string
+  readonly port: number
+  /** The port's name in the sidecar's registration; empty for the default port. */
+  readonly name: string
+  readonly sidecarPort: number
+}
+
+/** Returns the ports of a service's sidecars. The default port of each comes before its named ports. */
+export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly PodPort[] =>
+  instances.flatMap((instance) => {
+    const { Service } = instance
+    if (Service?.Kind !== 'connect-proxy' || !isPort(Service.Port)) return []
+    const ports = [{ Name: '', Port: Service.Proxy.LocalServicePort }, ...namedPorts(Service)]
+    return instanceIps(instance).flatMap((address) =>
+      ports.flatMap(({ Name, Port }) =>
+        isPort(Port) ? { address, port: Port, name: Name, sidecarPort: Service.Port } : [],
+      ),
+    )
+  })
+
+const isPort = (port: number): boolean => port > 0 && portProblem(port) === undefined
