@@ -1,6 +1,7 @@
 /**
  * Reads an Envoy's upstreams, clusters, endpoint health, certificates and counters from its admin API.
  */
+import { isIP } from 'node:net'
 import { HttpClient, listOf } from '#client'
 import { any, int, pointer, string, struct } from '#codec'
 import type { CommandContext, FlagSpecs } from '../command.ts'
@@ -14,7 +15,7 @@ export const ADMIN_FLAGS: FlagSpecs = {
   },
 }
 
-const Listener = struct('Listener', { name: string, filter_chains: listOf(any) })
+const Listener = struct('Listener', { name: string, filter_chains: listOf(any), filter_chain_matcher: any })
 const CONFIG = {
   path: '/config_dump',
   kind: struct('ConfigDump', {
@@ -80,7 +81,8 @@ export interface EnvoyAdminState {
 /** The listener that receives all outbound traffic in transparent proxy mode. */
 const OUTBOUND_LISTENER_NAME = 'outbound_listener'
 /** Matches the listeners that do not belong to an upstream. */
-const NON_UPSTREAM_LISTENERS = /^(?:public_listener|outbound_listener|exposed_path_|envoy_|default|http:)/
+const NON_UPSTREAM_LISTENERS =
+  /^(?:public_listener|outbound_listener|open_connections(?::|$)|exposed_path_|envoy_|default|http:)/
 
 /** Queries Envoy's admin API. @throws ARGUMENTS if the address is missing; API_UNREACHABLE and other client errors */
 export async function queryEnvoyAdmin({ flags, signal }: CommandContext): Promise<EnvoyAdminState> {
@@ -128,8 +130,9 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
     ...each.static_listeners.map(({ listener }) => listener),
     ...each.dynamic_listeners.flatMap(({ active_state }) => active_state?.listener ?? []),
   ])
-  return listeners.flatMap(({ name, filter_chains: chains }) => {
+  return listeners.flatMap(({ name, filter_chains: chains, filter_chain_matcher: matcher }) => {
     if (name.startsWith(OUTBOUND_LISTENER_NAME)) {
+      if (matcher) return matchedUpstreams(matcher, chains, routes)
       const upstreams = chains.flatMap((chain) => {
         const ips = valuesOf(chain, 'address_prefix')
         return ips.length === 0 ? [] : [{ id: '', ips, clusters: clustersIn(chain, routes) }]
@@ -142,6 +145,25 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
       { id: name.replace(/:(?:[^:]*:\d+|\[[^\]]*\]:\d+|\/.*)$/, ''), ips: [], clusters: clustersIn(chains, routes) },
     ]
   })
+}
+
+/** Returns the upstreams of a listener whose matcher maps each IP address, and its ports, to named filter chains. */
+function matchedUpstreams(
+  matcher: unknown,
+  chains: readonly unknown[],
+  routes: ReadonlyMap<string, unknown>,
+): readonly EnvoyUpstream[] {
+  const clustersOf = new Map(chains.map((chain) => [Object(chain).name, clustersIn(chain, routes)]))
+  const [byAddress = {}] = membersOf(membersOf(matcher, 'exact_match_map')[0], 'map')
+  const addresses = Object.entries(byAddress ?? {}).flatMap(([ip, action]) => {
+    const clusters = [...new Set(valuesOf(action, 'value').flatMap((chain) => clustersOf.get(chain) ?? []))].sort()
+    return isIP(ip) && clusters.length > 0 ? [{ ip, clusters }] : []
+  })
+  return [...Map.groupBy(addresses, ({ clusters }) => clusters.join(' ')).values()].map((same) => ({
+    id: '',
+    ips: same.map(({ ip }) => ip).sort(),
+    clusters: same[0]!.clusters,
+  }))
 }
 
 /**

@@ -46,6 +46,9 @@ function findings(
     if (healthy === undefined) {
       return [{ isGood: false, text: `No cluster "${cluster}" for ${name} found`, remedy: TROUBLESHOOT_CALL_HINT }]
     }
+    // Such a cluster connects to the address that the application dialed, and has no list of endpoints.
+    if (/^(?:passthrough|pods_[^~]+)~/.test(cluster))
+      return [{ isGood: true, text: `Cluster "${cluster}" for ${name} found` }]
     const found = healthy === 0 ? 'No healthy' : 'Healthy'
     return [
       { isGood: true, text: `Cluster "${cluster}" for ${name} found` },
