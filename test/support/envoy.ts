@@ -109,7 +109,9 @@ export async function startEnvoy(
   const config = join(directory, 'bootstrap.json')
   writeFileSync(config, JSON.stringify(bootstrap(proxy, datacenter.ports.grpc ?? 0, port)), { mode: 0o600 })
   const args = ['-c', config, '--concurrency', '1', '--use-dynamic-base-id', '--log-level', 'warning']
-  const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], { env: CREDENTIALS })
+  const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], {
+    env: CREDENTIALS,
+  })
   const admin = new HttpClient({ address: `127.0.0.1:${port}` })
   await eventually(`Envoy of ${id} in ${datacenter.name} is ready`, async () => {
     if (!program.running) throw new Error(`Envoy exited:\n${program.output.slice(-2_000)}`)

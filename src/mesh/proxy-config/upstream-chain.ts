@@ -158,7 +158,10 @@ function withoutDefaultTimeouts(chain: CompiledDiscoveryChain): CompiledDiscover
   return { ...chain, StartNode, Nodes: { ...Nodes, [StartNode]: router } }
 }
 
-const BY_SOURCE_IP = LoadBalancer.of({ Policy: 'ring_hash', HashPolicies: [{ SourceIP: true, Field: '', FieldValue: '', CookieConfig: null, Terminal: false }] })
+const BY_SOURCE_IP = LoadBalancer.of({
+  Policy: 'ring_hash',
+  HashPolicies: [{ SourceIP: true, Field: '', FieldValue: '', CookieConfig: null, Terminal: false }],
+})
 
 const withAffinity = (chain: CompiledDiscoveryChain): CompiledDiscoveryChain => ({
   ...chain,
