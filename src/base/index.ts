@@ -24,6 +24,7 @@ export {
   type Timer,
   untilAborted,
 } from './clock.ts'
+export { closestMatch } from './closest-match.ts'
 export { type Deadline, Deadlines } from './deadlines.ts'
 export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } from './durations.ts'
 export { environment } from './environment.ts'

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HanseError, seededRandom } from '#base'
-import { type Command, checkArgs, closestMatch, type FlagSpecs, parseFlags } from './command.ts'
+import { closestMatch, HanseError, seededRandom } from '#base'
+import { type Command, checkArgs, type FlagSpecs, parseFlags } from './command.ts'
 
 const SPECS: FlagSpecs = {
   name: { kind: 'string', help: 'a text' },

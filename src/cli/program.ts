@@ -4,8 +4,8 @@
  * Commands are imported lazily, so that `hanse members` does not load the server code.
  */
 import type { Writable } from 'node:stream'
-import { codeOf, escapeControlCharacters, HanseError, messageOf } from '#base'
-import { type Command, type CommandIo, checkArgs, closestMatch, parseFlags } from './command.ts'
+import { closestMatch, codeOf, escapeControlCharacters, HanseError, messageOf } from '#base'
+import { type Command, type CommandIo, checkArgs, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
 import { commandHelp, overview } from './help.ts'
