@@ -73,6 +73,7 @@ export {
 } from './names.ts'
 export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
+export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
 export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'

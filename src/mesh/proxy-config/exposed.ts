@@ -4,6 +4,7 @@
  */
 import { isIP } from 'node:net'
 import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
+import { POD_LISTENERS_CONFIG, podListenersOf } from '../pod-listeners.ts'
 import type { ExposedCheck, ExposedPath, SidecarConfig } from './types.ts'
 
 /** Inputs to a sidecar's exposed paths. */
@@ -29,7 +30,10 @@ export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServic
 /** Returns the exposed paths, which are open to any client. */
 export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] {
   const own = proxy.Proxy.Expose.Paths ?? []
-  const paths = own.length > 0 ? own : (defaults.Expose.Paths ?? [])
+  // The path of a pod's TCP probe is only for servers of earlier releases, so it does not override the defaults.
+  const listeners = podListenersOf(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG])
+  const tcpProbes = new Set(listeners.flatMap(({ kind, listenerPort }) => (kind === 'connect' ? [listenerPort] : [])))
+  const paths = own.some(({ ListenerPort }) => !tcpProbes.has(ListenerPort)) ? own : (defaults.Expose.Paths ?? [])
   return paths.map(({ Path, ListenerPort, LocalPathPort, Protocol }) => ({
     Path,
     ListenerPort,

@@ -17,6 +17,7 @@ import {
 import { hasCustomListener, type InboundGroup, inboundGroups, portClusterName } from '../resources/inbound-groups.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
+import { configuredPodListeners, podListenerCluster } from '../resources/pod-listeners.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { directionOf, directionsOf } from './direction.ts'
 import { extAuthz } from './ext-authz.ts'
@@ -45,6 +46,7 @@ export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: stri
     inbound: new Set([
       ...extendedClusters(group),
       ...exposedPathsAndChecks(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
+      ...configuredPodListeners(proxyConfig).map(podListenerCluster),
     ]),
     protocol: group.protocol,
     supportsLambda: true,

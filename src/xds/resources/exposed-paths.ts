@@ -8,21 +8,28 @@ import {
   type PublicListener,
   type SidecarConfig,
 } from '#mesh'
-import { typed } from '../messages.ts'
 import { httpConnectionManager } from './http-manager.ts'
-import type { Cluster, Filter, FilterChain, Listener, TransportSocket } from './kinds.ts'
-import { atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
+import type { Cluster, Filter, FilterChain, Listener } from './kinds.ts'
+import { ANY_CERTIFICATE, atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
+import { configuredPodListeners, exposedListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
 import { addressOf, speaksHttp2 } from './values.ts'
 
 /** Returns the clusters of the exposed paths that cannot use the main application cluster. */
 export function exposedClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Public } = proxyConfig
-  const others = exposedPathsAndChecks(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
+  const others = plainPaths(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
-  return [...ports].map(([port, protocol]) => ({
+  const clusters = [...ports].map(([port, protocol]) => ({
     ...localCluster(exposedCluster(port), atPort(Public.LocalApp, port), protocol),
     ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
   }))
+  return [...clusters, ...podListenerClusters(proxyConfig)]
+}
+
+/** Returns the exposed paths and checks that no pod listener replaces. */
+function plainPaths(proxyConfig: SidecarConfig): readonly ExposedCheck[] {
+  const replaced = new Set(configuredPodListeners(proxyConfig).map(({ listenerPort }) => listenerPort))
+  return exposedPathsAndChecks(proxyConfig).filter(({ ListenerPort }) => !replaced.has(ListenerPort))
 }
 
 const exposedCluster = (port: number) => `exposed_cluster_${port}`
@@ -38,30 +45,20 @@ const usesLocalAppCluster = ({ LocalApp, Protocol, Shared }: PublicListener, pat
   path.Protocol !== 'https' &&
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
 
-/**
- * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
- * local address.
- */
-const ANY_CERTIFICATE: TransportSocket = {
-  name: 'tls',
-  typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-    common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
-  }),
-}
-
 /** Returns one listener per exposed path. These paths are reachable without mTLS. */
 export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Public } = proxyConfig
-  return exposedPathsAndChecks(proxyConfig).map((path) => {
+  const listeners = plainPaths(proxyConfig).map((path): Listener => {
     const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
     const name = `exposed_path_filter_${short}_${path.ListenerPort}`
     return {
-      name: `exposed_path_${short}:${Public.Address}:${path.ListenerPort}`,
+      name: exposedListenerName(path.Path, Public.Address, path.ListenerPort),
       address: addressOf({ Address: Public.Address, Port: path.ListenerPort }),
       filter_chains: [{ ...callersOf(path), filters: [exposedFilter(path, name, Public)] }],
       traffic_direction: 'INBOUND',
     }
   })
+  return [...listeners, ...podListeners(proxyConfig)]
 }
 
 /** Restricts the source addresses. Other connections match no filter chain and are closed. */

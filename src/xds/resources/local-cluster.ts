@@ -3,7 +3,7 @@
  */
 import type { LocalApp } from '#mesh'
 import { typed } from '../messages.ts'
-import type { Cluster } from './kinds.ts'
+import type { Cluster, TransportSocket } from './kinds.ts'
 import { addressOf, seconds, speaksHttp2 } from './values.ts'
 
 /** The cluster for the application's main port. */
@@ -41,3 +41,14 @@ export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_p
         },
       }
     : {}
+
+/**
+ * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
+ * local address.
+ */
+export const ANY_CERTIFICATE: TransportSocket = {
+  name: 'tls',
+  typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
+  }),
+}

@@ -1,0 +1,51 @@
+/**
+ * The plaintext listeners through which the kubelet and Prometheus reach a pod's application. The injector chooses
+ * them, the controller writes them to the sidecar's `Proxy.Config`, and the servers render them for Envoy.
+ */
+import { type Infer, int, list, string, struct } from '#codec'
+
+/** `Proxy.Config` key with a list of PodListener. A listener replaces an exposed path on the same port. */
+export const POD_LISTENERS_CONFIG = 'pod_listeners'
+
+const KINDS: readonly string[] = ['request', 'connect', 'scrape']
+const MAX_LISTENERS = 256
+const MAX_PORT = 65_535
+
+/** One listener. */
+export const PodListener = struct('PodListener', {
+  /**
+   * `request`: an `httpGet` probe or hook. `connect`: a `tcpSocket` probe, which Envoy answers itself. `scrape`: the
+   * application's metrics.
+   */
+  kind: string,
+  listenerPort: int,
+  /** The application's port. */
+  port: int,
+  /** The only request target that is served, with its query. */
+  target: string,
+  /** `https` if the application expects TLS; otherwise empty. */
+  protocol: string,
+  /** Lowercase names of the further request headers that reach the application. */
+  headers: list(string),
+  /** For `request`, how long Envoy holds the request. For `connect`, the interval of Envoy's connection attempts. */
+  delayMs: int,
+})
+export type PodListener = Infer<typeof PodListener>
+
+const isPort = (port: number): boolean => port >= 1 && port <= MAX_PORT
+
+/** Reads a list of listeners. A pod's author can edit the list, so invalid items are skipped. */
+export function podListenersOf(value: unknown): readonly PodListener[] {
+  const listeners = (Array.isArray(value) ? value : []).slice(0, MAX_LISTENERS).flatMap((item) => {
+    try {
+      return [PodListener.fromJson(item, '', { unknownKeys: 'skip' })]
+    } catch {
+      return []
+    }
+  })
+  const valid = listeners.filter(
+    ({ kind, listenerPort, port, target, delayMs }) =>
+      KINDS.includes(kind) && isPort(listenerPort) && isPort(port) && target.startsWith('/') && delayMs >= 0,
+  )
+  return [...new Map(valid.map((each) => [each.listenerPort, each])).values()]
+}

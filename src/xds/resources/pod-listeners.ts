@@ -1,0 +1,135 @@
+/**
+ * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
+ * listener serves one request target.
+ */
+import { type LocalApp, POD_LISTENERS_CONFIG, type PodListener, podListenersOf, type SidecarConfig } from '#mesh'
+import { typed } from '../messages.ts'
+import { httpConnectionManager } from './http-manager.ts'
+import type { Cluster, Filter, HttpFilter, Listener } from './kinds.ts'
+import { kubeletFilter } from './kubelet-filter.ts'
+import { ANY_CERTIFICATE, atPort, localCluster } from './local-cluster.ts'
+import { addressOf, NO_TIMEOUTS, seconds } from './values.ts'
+
+/** Also the interval while the port is closed, when the application does not notice the attempts. */
+const MIN_CONNECT_INTERVAL_MS = 250
+
+/** Returns the pod listeners in a sidecar's `Config`. */
+export const configuredPodListeners = ({ Config }: SidecarConfig): readonly PodListener[] =>
+  podListenersOf(Config[POD_LISTENERS_CONFIG])
+
+/** Returns the name of a listener's cluster. */
+export const podListenerCluster = ({ kind, port, protocol }: PodListener): string =>
+  `exposed_cluster_${port}_${kind === 'connect' ? 'tcp' : protocol === 'https' ? 'https' : 'http'}`
+
+/** Returns the clusters of the pod listeners. */
+export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
+  // Of several listeners with the same cluster, the one with the shortest interval comes last and wins.
+  const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
+  return [...new Map(listeners.map((each) => [podListenerCluster(each), each]))].map(([name, listener]) => {
+    const app = atPort(proxyConfig.Public.LocalApp, listener.port)
+    return listener.kind === 'connect' ? connectCluster(name, app, listener) : requestCluster(name, app, listener)
+  })
+}
+
+/** Like the kubelet, Envoy uses HTTP/1.1 whatever the service's protocol is, and a new connection for each request. */
+const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener): Cluster => ({
+  ...localCluster(name, app, 'http'),
+  ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
+  typed_extension_protocol_options: {
+    'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
+      'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
+      {
+        common_http_protocol_options: { max_requests_per_connection: 1 },
+        explicit_http_config: { http_protocol_options: {} },
+      },
+    ),
+  },
+})
+
+/** A cluster that carries no traffic, so no client can send bytes to the port. Envoy only connects and disconnects. */
+function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): Cluster {
+  const addresses = [...new Set([app.Address, app.FallbackAddress])].filter((each) => each !== '')
+  const lb_endpoints = addresses.map((Address) => ({ endpoint: { address: addressOf({ Address, Port: app.Port }) } }))
+  const interval = seconds(Math.max(delayMs, MIN_CONNECT_INTERVAL_MS))
+  return {
+    ...{ name, type: 'STATIC', connect_timeout: '1s' },
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints }] },
+    // MySQL blocks an address other than loopback after many empty connections, and mesh traffic comes from the pod IP.
+    upstream_bind_config: {
+      source_address: { address: '127.0.0.1', port_value: 0 },
+      extra_source_addresses: [{ address: { address: '::1', port_value: 0 } }],
+    },
+    health_checks: [
+      {
+        ...{ tcp_health_check: {}, reuse_connection: false, timeout: '1s' },
+        ...{ healthy_threshold: 1, unhealthy_threshold: 1 },
+        // Without traffic, Envoy uses only the first two intervals.
+        no_traffic_interval: seconds(MIN_CONNECT_INTERVAL_MS),
+        ...{ no_traffic_healthy_interval: interval, interval },
+      },
+    ],
+  }
+}
+
+/** Returns the pod listeners. */
+export function podListeners(proxyConfig: SidecarConfig): Listener[] {
+  const { Address } = proxyConfig.Public
+  return configuredPodListeners(proxyConfig).map((listener) => ({
+    // An exposed path on the same port has the same name, so Envoy replaces one with the other in place.
+    name: exposedListenerName(listener.target.split('?')[0] ?? '', Address, listener.listenerPort),
+    address: addressOf({ Address, Port: listener.listenerPort }),
+    filter_chains: [{ filters: [managerOf(listener)] }],
+    traffic_direction: 'INBOUND',
+  }))
+}
+
+/** Returns the name of a listener that serves a path without mTLS. */
+export const exposedListenerName = (path: string, address: string, port: number): string =>
+  `exposed_path_${path.replace(/[^a-zA-Z0-9]/g, '')}:${address}:${port}`
+
+function managerOf(listener: PodListener): Filter {
+  const { kind, listenerPort, delayMs } = listener
+  const name = `exposed_path_filter_${kind}_${listenerPort}`
+  const cluster = podListenerCluster(listener)
+  const request_headers_to_remove = ['x-forwarded-proto'].filter((header) => !listener.headers?.includes(header))
+  // The kubelet and Prometheus have their own timeouts, and a preStop hook may take the whole grace period.
+  const routes = matchesOf(listener).map((match) => ({
+    match,
+    route: { cluster, ...NO_TIMEOUTS },
+    request_headers_to_remove,
+  }))
+  const filters =
+    kind === 'connect'
+      ? [clusterHealthFilter(cluster)]
+      : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), kubeletFilter(listener, cluster)]
+  return httpConnectionManager({
+    ...{ statPrefix: name, protocol: 'http', filters },
+    routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
+    more: { upgrade_configs: [], request_headers_timeout: '10s' },
+  })
+}
+
+const READS = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD' } } }
+
+function matchesOf({ kind, target }: PodListener) {
+  if (kind === 'connect') return []
+  if (kind === 'request') return [{ prefix: '/', headers: [READS, { name: ':path', string_match: { exact: target } }] }]
+  // Web frameworks often redirect the metrics path to the same path with a slash.
+  return [target, `${target}/`].map((path) => ({ path, headers: [READS] }))
+}
+
+/** Answers every request with 200 while an endpoint of the cluster is healthy, and with 503 otherwise. */
+const clusterHealthFilter = (cluster: string): HttpFilter => ({
+  name: 'envoy.filters.http.health_check',
+  typed_config: typed('envoy.extensions.filters.http.health_check.v3.HealthCheck', {
+    pass_through_mode: false,
+    cluster_min_healthy_percentages: { [cluster]: { value: 1 } },
+  }),
+})
+
+const delayFilter = (delayMs: number): HttpFilter => ({
+  name: 'envoy.filters.http.fault',
+  typed_config: typed('envoy.extensions.filters.http.fault.v3.HTTPFault', {
+    delay: { fixed_delay: seconds(delayMs), percentage: { numerator: 100 } },
+  }),
+})
