@@ -13,35 +13,39 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
   Service: {
     'connect-inject': [
       'boolean',
-      '`connectInject.default`',
+      'the namespace label of the same name, then `connectInject.default`',
       'Whether to inject a sidecar. Pods with `hostNetwork`, and pods in excluded namespaces, are never injected.',
     ],
     'connect-service': [
       'name, or list of names',
       '[derived](../kubernetes/sidecar-injection.md#service-names)',
-      'The service name. A multi-port pod lists several names, and must turn `transparent-proxy` off.',
+      'The service name. With namespaces it must not contain `_`. Without them, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
     ],
     'connect-service-port': [
       'port number or name, or a list',
-      'the first container port',
+      "the Service's `targetPort` with namespaces, otherwise the first container port",
       "The application's port. A multi-port pod lists one port for each service.",
     ],
     'connect-service-upstreams': [
-      'list of `NAME:PORT`, `NAME:PORT:DATACENTER`, `NAME.svc[.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
+      'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
       'none',
-      'Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`.',
+      "Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`. `NAMESPACE` requires `global.enableConsulNamespaces`, and defaults to the pod's.",
     ],
     'kubernetes-service': [
       'Service name',
       'every Service that selects the pod',
       'The Kubernetes Service to use when several select the pod.',
     ],
-    'service-tags': ['list', 'none', 'Tags of the service instance.'],
+    'service-tags': [
+      'list',
+      'none',
+      "Tags of the service instance. `$POD_NAME` is replaced by the pod's name, and `\\,` is a comma within a tag.",
+    ],
     'connect-service-tags': ['list', 'none', 'Further tags, appended to `service-tags`.'],
     'service-meta-KEY': [
       'string',
       'none',
-      "Sets `KEY` in the instance's service metadata, which a resolver's subsets can filter on.",
+      "Sets `KEY` in the instance's service metadata, which a resolver's subsets can filter on. `$POD_NAME` is replaced by the pod's name.",
     ],
   },
   'Transparent proxy': {
@@ -53,7 +57,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'transparent-proxy-overwrite-probes': [
       'boolean',
       '`connectInject.transparentProxy.defaultOverwriteProbes`',
-      'Whether to rewrite HTTP and gRPC probes so that they do not need mTLS.',
+      'Whether to rewrite probes and `httpGet` hooks so that they reach the application without mTLS.',
+    ],
+    'transparent-proxy-expose-metrics': [
+      'boolean',
+      '`true`',
+      "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. Applies if `enable-metrics` is off.",
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
@@ -87,7 +96,21 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
       '`connectInject.sidecarProxy.concurrency`',
       'The number of Envoy worker threads.',
     ],
-    'envoy-extra-args': ['arguments, separated by spaces', 'none', "Appended to Envoy's command line."],
+    'envoy-extra-args': [
+      'arguments, quoted as in a shell',
+      'none',
+      "Added to Envoy's command line. A flag replaces the same flag of the injector.",
+    ],
+    'sidecar-proxy-before-init-containers': [
+      'boolean',
+      '`true` with namespaces, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
+      "Whether Envoy starts before the pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29.",
+    ],
+    'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': [
+      'seconds',
+      '0',
+      'Before Kubernetes 1.29, how long Envoy keeps running after the pod begins to terminate. Later versions stop Envoy after the application.',
+    ],
     'consul-sidecar-user-volume': ['JSON list of volumes', 'none', 'Volumes to add to the pod.'],
     'consul-sidecar-user-volume-mount': ['JSON list of volume mounts', 'none', 'Volume mounts to add to the sidecar.'],
   },
@@ -109,20 +132,28 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'enable-metrics-merging': [
       'boolean',
-      '`connectInject.metrics.defaultEnableMerging`',
+      '`true` if the pod has `prometheus.io/scrape`, otherwise `connectInject.metrics.defaultEnableMerging`',
       "Whether to serve the application's metrics together with the sidecar's. Requires `enable-metrics`.",
     ],
     'service-metrics-port': [
       'port number or name',
-      'the service port',
+      '`prometheus.io/port`, then the service port',
       "The port of the application's metrics, for merging.",
     ],
-    'service-metrics-path': ['path', '`/metrics`', "The path of the application's metrics, for merging."],
+    'service-metrics-path': [
+      'path',
+      '`prometheus.io/path`, then `/metrics`',
+      "The path of the application's metrics, for merging.",
+    ],
   },
 }
 
 /** Annotations and labels that users set on objects other than pods. */
 export const ON_OTHER_OBJECTS: PlacedAnnotations = {
+  'connect-inject': [
+    'Namespace (label)',
+    '`true` or `false`: the default for the pods of the namespace. Requires `global.enableConsulNamespaces` or `connectInject.namespaceLabel`.',
+  ],
   'transparent-proxy': ['Namespace (label)', "The default for the namespace's pods that lack this annotation."],
   'service-name': [
     'ServiceAccount (annotation)',
@@ -150,7 +181,12 @@ export const WRITTEN: PlacedAnnotations = {
   ],
   'transparent-proxy-status': ['Pod', '`enabled` if the pod was injected with transparent proxy.'],
   'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
+  'namespaces-status': ['Pod', '`enabled` if the pod was injected with `global.enableConsulNamespaces`.'],
   'exposed-paths': ['Pod', 'The paths and ports of the rewritten probes, as JSON.'],
+  'pod-listeners': [
+    'Pod',
+    "The sidecar's plaintext listeners for probes, hooks and the application's metrics, as JSON.",
+  ],
   'hanse/config-checksum': [
     'Server and controller pods',
     'A checksum of the configuration, so that a change restarts the pods.',

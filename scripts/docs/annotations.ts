@@ -2,7 +2,7 @@
  * Generates docs/reference/annotations.md. The names come from the source code, the descriptions from
  * annotation-table.ts.
  */
-import { ignoredAnnotationWarnings } from '../../src/kubernetes/injection/annotations.ts'
+import { ignoredAnnotationWarnings, KNOWN_POD_ANNOTATIONS } from '../../src/kubernetes/injection/annotation-warnings.ts'
 import { ON_OTHER_OBJECTS, POD_SECTIONS, REJECTED, WRITTEN } from './annotation-table.ts'
 import { code, differences, page, type Reference, sources, table } from './reference.ts'
 
@@ -65,7 +65,7 @@ export function annotationReference(): Reference {
   const text = page('Annotations and labels', 'annotation-table.ts', [
     `Names without a slash on this page have the prefix \`${PREFIX}\`, and are compatible with
 [Consul's annotations](https://developer.hashicorp.com/consul/docs/reference/k8s/annotation-label). Set them on the pod template unless noted
-otherwise. The webhook rejects a pod with an invalid value.`,
+otherwise. The webhook rejects a pod with an invalid value, and warns about an unknown name.`,
     `Kubernetes requires string values, so quote booleans and numbers: \`"true"\`, \`"8080"\`. Lists are comma-separated. A default that starts with
 \`connectInject\` is a [Helm value](../../charts/hanse/README.md). For a guide, see [Sidecar injection](../kubernetes/sidecar-injection.md).`,
     ...Object.entries(POD_SECTIONS).flatMap(([title, annotations]) => [
@@ -85,5 +85,8 @@ otherwise. The webhook rejects a pod with an invalid value.`,
     table(['Annotation', 'Reason or alternative'], ignored()),
   ])
   const inCode = files.flatMap(([, source]) => annotationsIn(source))
-  return { text, problems: differences(inCode, [...documented, ...REJECTED]) }
+  // The webhook warns about every pod annotation that is not in its own list.
+  const onPods = Object.values(POD_SECTIONS).flatMap(Object.keys)
+  const unlisted = differences([...KNOWN_POD_ANNOTATIONS, 'service-meta-KEY'], onPods)
+  return { text, problems: [...differences(inCode, [...documented, ...REJECTED]), ...unlisted] }
 }

@@ -221,6 +221,11 @@ export const kubernetesError = errorTable({
     hint: ({ domain, address, configMap }: { domain: string; address: string; configMap: string }) =>
       `in ConfigMap "${configMap}" of namespace "kube-system", add a block "${domain}:53" with the following two lines: the "bind" line of the other blocks, and "forward . ${address}"`,
   },
+  POD_NO_UID_RANGE: {
+    status: 422,
+    message: ({ namespace, annotation }: { namespace: string; annotation: string }) =>
+      `Cannot choose the sidecar's user: namespace "${namespace}" has no annotation "${annotation}" with two free UIDs, which global.openshift.enabled requires`,
+  },
   POD_RUNS_AS_PROXY: {
     status: 422,
     message: ({ container, user, field }: { container: string; user: number; field: string }) =>

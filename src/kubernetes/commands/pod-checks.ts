@@ -9,7 +9,8 @@ import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { INJECTED_PODS_SELECTOR, INJECTION_KEYS, ignoredAnnotationWarnings } from '../injection/annotations.ts'
+import { annotationWarnings } from '../injection/annotation-warnings.ts'
+import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import type { Container } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -107,7 +108,7 @@ function findingsOf(
       'Envoy is not connected to any server: it runs with stale configuration and does not enforce new intentions'
     return [{ level: 'problem', what, text, hint: RESTART_HINT }]
   }
-  const warnings = ignoredAnnotationWarnings(pod.metadata.annotations).map(
+  const warnings = annotationWarnings(pod.metadata.annotations).map(
     (text): Finding => ({ level: 'warning', what, text }),
   )
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])]

@@ -48,15 +48,17 @@ export class AdmissionServer {
     // down.
     this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
     const servers = () => serversForPods(settings, names, secrets)
-    const release = { settings: injection, servers, releaseNamespace: settings.namespace }
-    const admitPod = injection.enabled ? new PodAdmissions(release, dependencies).admit : undefined
+    const bindingRuleSelector = settings.acls.manage ? settings.acls.bindingRuleSelector : undefined
+    const release = { settings: injection, servers, releaseNamespace: settings.namespace, bindingRuleSelector }
+    const pods = injection.enabled ? new PodAdmissions(release, dependencies) : undefined
+    const admissions = { admitPod: pods?.admit, admitWorkload: pods?.admitWorkload }
     const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
     this.#webhook = new Webhook({
       port,
       datacenter,
       naming: namingOf(settings),
       log: dependencies.log,
-      admitPod,
+      ...admissions,
       probes,
     })
     const run = async () => {
@@ -110,6 +112,10 @@ export class AdmissionServer {
       const options = { ...each, caPem: () => this.#caPem, onReconciled }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
     }
+    if (!injection.enabled) return
+    // This webhook only warns, so readiness does not wait for it.
+    const workloads = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-workloads`, onReconciled: () => {} }
+    this.#configurations.push(reconcileWebhookConfiguration({ ...workloads, caPem: () => this.#caPem }, dependencies))
   }
 
   #watchServerPods(dependencies: InformerDependencies): void {

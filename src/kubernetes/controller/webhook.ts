@@ -1,6 +1,6 @@
 /**
- * The admission webhook server. It validates custom resources, naming the invalid field, and mutates new pods to inject
- * the sidecar.
+ * The admission webhook server. It validates custom resources, naming the invalid field, mutates new pods to inject the
+ * sidecar, and warns about the pod templates of workloads.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -13,7 +13,7 @@ import type { PemPair } from '#codec'
 import { LimitedLog, listenOn } from '#net'
 import type { CustomObject } from '../definitions/custom-resources.ts'
 import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
-import { type AdmissionResponse, admitEphemeralContainers } from '../injection/admission.ts'
+import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { InFlightReviews } from './in-flight-reviews.ts'
 import { reviewCustomResource } from './resource-review.ts'
@@ -35,19 +35,22 @@ interface Review {
   }
 }
 
-interface PodReview {
+interface ObjectReview<T> {
   readonly apiVersion?: string
   readonly request?: {
     readonly uid: string
     readonly namespace: string
     readonly subResource?: string
-    readonly object: InjectablePod | null
-    readonly oldObject?: InjectablePod | null
+    readonly object: T | null
+    readonly oldObject?: T | null
   }
 }
 
 /** Handles the admission review of a pod. */
 export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionResponse | Promise<AdmissionResponse>
+
+/** Handles the admission review of a Deployment or another workload. */
+export type WorkloadAdmission = (workload: Workload, namespace: string) => Promise<AdmissionResponse>
 
 interface WebhookOptions {
   readonly port: number
@@ -57,6 +60,7 @@ interface WebhookOptions {
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmission | undefined
+  readonly admitWorkload?: WorkloadAdmission | undefined
   readonly probes: {
     readonly isReady: () => boolean
     /** The names of the reconcilers that are stuck. */
@@ -104,7 +108,7 @@ export class Webhook {
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const end = (status: number, body: string) =>
       response.writeHead(status, { 'Content-Type': 'application/json' }).end(body)
-    const { admitPod, probes } = this.#options
+    const { probes } = this.#options
     if (request.method === 'GET' && request.url === '/healthz') return void end(probes.isReady() ? 200 : 503, '{}')
     if (request.method === 'GET' && request.url === '/livez') {
       const stuck = probes.stuck()
@@ -112,13 +116,7 @@ export class Webhook {
         this.#log.warn('liveness', 'liveness probe failed: reconcilers are stuck', { stuck: stuck.join(', ') })
       return void end(stuck.length === 0 ? 200 : 503, '{}')
     }
-    const path = request.url?.split('?')[0]
-    const review =
-      path === '/validate'
-        ? (text: string) => this.#review(text)
-        : path === '/mutate' && admitPod
-          ? (text: string) => podReview(text, admitPod)
-          : undefined
+    const review = this.#reviewerAt(request.url?.split('?')[0])
     if (request.method !== 'POST' || !review) return void end(404, '{}')
     this.#reviews.begin(request)
     try {
@@ -129,6 +127,14 @@ export class Webhook {
     } finally {
       this.#reviews.end(request)
     }
+  }
+
+  #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
+    const { admitPod, admitWorkload } = this.#options
+    if (path === '/validate') return (text) => this.#review(text)
+    if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
+    if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
+    return undefined
   }
 
   async #bodyOf(request: IncomingMessage): Promise<string> {
@@ -158,7 +164,7 @@ export class Webhook {
 }
 
 async function podReview(text: string, admitPod: PodAdmission): Promise<object> {
-  const { apiVersion = 'admission.k8s.io/v1', request }: PodReview = JSON.parse(text)
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<InjectablePod> = JSON.parse(text)
   if (!request?.object) throw new Error('the review has no pod')
   const { uid, namespace, subResource, object, oldObject } = request
   const result =
@@ -166,4 +172,11 @@ async function podReview(text: string, admitPod: PodAdmission): Promise<object> 
       ? admitEphemeralContainers(object, oldObject)
       : await admitPod(object, namespace)
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
+}
+
+async function workloadReview(text: string, admitWorkload: WorkloadAdmission): Promise<object> {
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<Workload> = JSON.parse(text)
+  if (!request?.object) throw new Error('the review has no workload')
+  const { uid, namespace, object } = request
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...(await admitWorkload(object, namespace)) } }
 }

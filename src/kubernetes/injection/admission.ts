@@ -2,16 +2,15 @@
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
 import { HanseError, messageOf } from '#base'
-import { INJECT_KEY, ignoredAnnotationWarnings } from './annotations.ts'
+import { INJECT_KEY, INJECTION_KEYS } from './annotations.ts'
 import { injectedPod, type PodServerConnection } from './injected-pod.ts'
-import type { InjectionSettings } from './injection-settings.ts'
 import { podOptions, shouldInject } from './pod-options.ts'
+import { injectedPodWarnings, uninjectedPodWarnings, type WarningContext } from './pod-warnings.ts'
 import type { InjectablePod } from './pods.ts'
-import { assertNoContainerRunsAsProxy } from './proxy-user.ts'
+import { assertNoContainerRunsAsProxy, DEFAULT_USERS, openShiftUsers } from './proxy-user.ts'
 
 /** The inputs of pod admission other than the pod. */
-export interface InjectionContext {
-  readonly settings: InjectionSettings
+export interface InjectionContext extends WarningContext {
   /**
    * Returns the server addresses, CA and auth method to configure in an injected pod.
    * @throws if they are not known yet, in which case pods that need injection are rejected
@@ -21,8 +20,6 @@ export interface InjectionContext {
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
   /** The annotations of a namespace. */
   readonly annotationsOf?: (namespace: string) => Readonly<Record<string, string>>
-  /** The namespace of the Helm release. */
-  readonly releaseNamespace?: string
 }
 
 /** The `response` of an AdmissionReview, without its UID. */
@@ -39,20 +36,70 @@ export interface AdmissionResponse {
 /** Decides whether to allow, inject or reject a pod. */
 export function admitPod(written: InjectablePod, namespace: string, context: InjectionContext): AdmissionResponse {
   const pod = { ...written, metadata: { ...written.metadata, namespace } }
-  const { settings, servers, labelsOf } = context
   try {
     if (!isSelectedForInjection(pod, namespace, context)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       assertNoContainerRunsAsProxy(pod)
       return { allowed: true }
     }
-    const injected = injectedPod(pod, podOptions(pod, labelsOf(namespace), settings), settings, servers())
-    assertNoContainerRunsAsProxy(injected)
+    const { injected, warnings } = inject(pod, context)
     const patch = Buffer.from(JSON.stringify(changes(pod, injected))).toString('base64')
-    const warnings = ignoredAnnotationWarnings(pod.metadata.annotations)
     return { allowed: true, patchType: 'JSONPatch', patch, ...(warnings.length > 0 ? { warnings } : {}) }
   } catch (error) {
     return rejection(error)
+  }
+}
+
+/** @throws why the pod is rejected */
+function inject(pod: InjectablePod, context: InjectionContext) {
+  const { settings, servers, labelsOf, annotationsOf } = context
+  const { namespace = '' } = pod.metadata
+  const options = podOptions(pod, labelsOf(namespace), settings)
+  const users = settings.openshift ? openShiftUsers(pod, annotationsOf?.(namespace) ?? {}) : DEFAULT_USERS
+  const injected = injectedPod(pod, options, settings, servers(), users)
+  assertNoContainerRunsAsProxy(injected)
+  return { injected, warnings: injectedPodWarnings(pod, options, context) }
+}
+
+/** The part of a workload from which its pods are created. */
+export interface PodTemplate {
+  readonly metadata?: Partial<InjectablePod['metadata']>
+  readonly spec: InjectablePod['spec']
+}
+
+/** A Deployment, StatefulSet, DaemonSet, Job or CronJob. */
+export interface Workload {
+  readonly spec?: {
+    readonly template?: PodTemplate
+    readonly jobTemplate?: { readonly spec?: { readonly template?: PodTemplate } }
+  }
+}
+
+/** Returns the template of a workload's pods. */
+export const podTemplateOf = ({ spec }: Workload): PodTemplate | undefined =>
+  spec?.template ?? spec?.jobTemplate?.spec?.template
+
+/** Stands in for the servers, whose addresses do not affect whether a pod is valid. */
+const NO_SERVERS: PodServerConnection = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
+
+/**
+ * Returns what the webhook would tell the creator of these pods, as warnings. A workload's pods are created by a
+ * controller, so the user never sees the webhook's answers for them.
+ */
+export function podTemplateWarnings(
+  { metadata, spec }: PodTemplate,
+  namespace: string,
+  context: Omit<InjectionContext, 'servers'>,
+): readonly string[] {
+  const pod = { metadata: { name: '', ...metadata, namespace }, spec }
+  if (metadata?.annotations?.[INJECTION_KEYS.status])
+    return [`the pod gets no sidecar, because its template has the annotation "${INJECTION_KEYS.status}": remove it`]
+  try {
+    return isSelectedForInjection(pod, namespace, context)
+      ? inject(pod, { ...context, servers: () => NO_SERVERS }).warnings
+      : uninjectedPodWarnings(pod, context.labelsOf(namespace), context)
+  } catch (error) {
+    return [`the pods will be rejected: ${messageOf(error)}`]
   }
 }
 
@@ -110,6 +157,11 @@ function changes(before: InjectablePod, after: InjectablePod): readonly object[]
     ['/metadata/labels', before.metadata.labels, after.metadata.labels],
     ['/spec/containers', before.spec.containers, after.spec.containers],
     ['/spec/initContainers', before.spec.initContainers, after.spec.initContainers],
+    [
+      '/spec/terminationGracePeriodSeconds',
+      before.spec.terminationGracePeriodSeconds,
+      after.spec.terminationGracePeriodSeconds,
+    ],
     ['/spec/volumes', before.spec.volumes, after.spec.volumes],
   ] as const
   return parts.flatMap(([path, old, value]) =>

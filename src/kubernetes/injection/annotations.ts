@@ -8,6 +8,8 @@ import { kubernetesError } from '../errors.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
 
+export { PREFIX as ANNOTATION_PREFIX }
+
 /** The pod annotation and namespace label that request injection. */
 export const INJECT_KEY = `${PREFIX}connect-inject`
 
@@ -19,6 +21,7 @@ export const INJECTION_KEYS = {
   transparentProxyStatus: `${PREFIX}transparent-proxy-status`,
   ipv6Status: `${PREFIX}transparent-proxy-ipv6-status`,
   exposedPaths: `${PREFIX}exposed-paths`,
+  listeners: `${PREFIX}pod-listeners`,
   /** `enabled` if the pod was injected with `global.enableConsulNamespaces`, and so logs in with a pod-bound token. */
   namespacesStatus: `${PREFIX}namespaces-status`,
 } as const
@@ -29,40 +32,12 @@ export const INJECTED_STATUS = 'injected'
 /** Label selector for injected pods. */
 export const INJECTED_PODS_SELECTOR = `${INJECTION_KEYS.status}=${INJECTED_STATUS}`
 
-/** Explanations for the Consul annotations that have no effect in Hanse (see IGNORED_ANNOTATIONS). */
-const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'
-const SIDECAR_READINESS_NOTE = 'a pod is only ready while its sidecar is ready'
-const PLAINTEXT_METRICS_NOTE = 'metrics are served without TLS'
-const IGNORED_ANNOTATIONS: Readonly<Record<string, string>> = {
-  'connect-service-default-port': 'callers specify the port',
-  'consul-dns': '"hanse k8s dns" enables mesh DNS names for all pods',
-  'consul-sidecar-access-log-enabled': 'enable access logs in the ProxyDefaults resource',
-  'prometheus-ca-file': PLAINTEXT_METRICS_NOTE,
-  'prometheus-ca-path': PLAINTEXT_METRICS_NOTE,
-  'prometheus-cert-file': PLAINTEXT_METRICS_NOTE,
-  'prometheus-key-file': PLAINTEXT_METRICS_NOTE,
-  'proxy-config-map': 'configure proxies with the ProxyDefaults and ServiceDefaults resources',
-  'sidecar-proxy-lifecycle-graceful-port': SIDECAR_LIFECYCLE_NOTE,
-  'sidecar-proxy-lifecycle-graceful-shutdown-path': SIDECAR_LIFECYCLE_NOTE,
-  'sidecar-proxy-lifecycle-graceful-startup-path': SIDECAR_LIFECYCLE_NOTE,
-  'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': SIDECAR_LIFECYCLE_NOTE,
-  'sidecar-proxy-lifecycle-startup-grace-period-seconds': SIDECAR_LIFECYCLE_NOTE,
-  'sidecar-proxy-liveness-failure-seconds': SIDECAR_READINESS_NOTE,
-  'sidecar-proxy-startup-failure-seconds': SIDECAR_LIFECYCLE_NOTE,
-  'use-proxy-health-check': SIDECAR_READINESS_NOTE,
-}
-
-/** Returns a warning for each annotation that has no effect. */
-export const ignoredAnnotationWarnings = (
-  annotations: Readonly<Record<string, string>> | undefined,
-): readonly string[] =>
-  Object.entries(IGNORED_ANNOTATIONS).flatMap(([name, instead]) => {
-    const value = annotations?.[PREFIX + name] ?? ''
-    return value === '' || FALSE.has(value) ? [] : [`annotation "${PREFIX}${name}" has no effect: ${instead}`]
-  })
-
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
+/** Whether a value is one of the spellings of true that Consul accepts. */
+export const isTrue = (value: string): boolean => TRUE.has(value)
+/** Whether a value is one of the spellings of false that Consul accepts. */
+export const isFalse = (value: string): boolean => FALSE.has(value)
 /** A Kubernetes quantity, such as `100m` or `64Mi`. */
 const QUANTITY = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+|[EPTGMk]i?|Ki|[num])?$/
 
@@ -107,13 +82,21 @@ export class Annotations {
       .flatMap((word) => (word.trim() === '' ? [] : [word.trim()]))
   }
 
+  /** Like `words`, but `\,` is a comma within an item. */
+  escapedWords(name: string): readonly string[] {
+    return this.text(name)
+      .split(/(?<!\\),/)
+      .flatMap((word) => (word.trim() === '' ? [] : [word.trim().replaceAll('\\,', ',')]))
+  }
+
   /**
    * Parses a comma-separated list of numbers.
    * @throws ANNOTATION_INVALID
    */
-  numbers(name: string, what: string): readonly number[] {
+  numbers(name: string, what: string, { min = 0, max = Number.POSITIVE_INFINITY } = {}): readonly number[] {
     return this.words(name).map((word) => {
-      if (!/^\d{1,10}$/.test(word)) throw invalidAnnotation(name, word, `a comma-separated list of ${what}`)
+      if (!/^\d{1,10}$/.test(word) || Number(word) < min || Number(word) > max)
+        throw invalidAnnotation(name, word, `a comma-separated list of ${what}`)
       return Number(word)
     })
   }
@@ -140,6 +123,11 @@ export class Annotations {
       throw invalidAnnotation(name, value, 'a JSON list of objects')
     }
     return parsed
+  }
+
+  /** Returns the name and value of each annotation that has the prefix. */
+  all(): readonly (readonly [string, string])[] {
+    return Object.entries(this.group(''))
   }
 
   /** Returns the annotations whose names start with `name`, keyed by the rest of the name. */

@@ -5,17 +5,17 @@
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
 import { Annotations, INJECTED_STATUS, INJECTION_KEYS, INJECTION_MANAGER } from './annotations.ts'
+import { envoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import type { ExposedPath, PodOptions, PodService } from './pod-options.ts'
-import { type Container, type InjectablePod, isNativeSidecar, type Probe } from './pods.ts'
+import { withRewrittenHandlers } from './kubelet-handlers.ts'
+import { type ExposedPath, type PodOptions, type PodService, sidecarServices } from './pod-options.ts'
+import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
+import { DEFAULT_USERS, type SidecarUsers } from './proxy-user.ts'
+import { SIDECAR_PORTS } from './sidecar-ports.ts'
+import { drainSecondsOf, extendedGracePeriod, sidecarPreStop, withDrain } from './termination.ts'
 import { upstreamVariables } from './upstream-annotation.ts'
 
-/** Ports of a pod's first sidecar. In a multi-service pod, each further sidecar adds one to these port numbers. */
-export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
-/** The UID that Envoy runs as. Connections made by this UID are exempt from traffic redirection. */
-export const PROXY_UID = 5995
-/** UID of the init container when it needs no privileges. */
-const INIT_UID = 5996
+export { SIDECAR_PORTS }
 /** Name of the init container. */
 export const INIT_CONTAINER = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'
@@ -47,13 +47,17 @@ export function injectedPod(
   options: PodOptions,
   settings: InjectionSettings,
   servers: PodServerConnection,
+  users = DEFAULT_USERS,
 ): InjectablePod {
   const { metadata, spec } = pod
   const variables = upstreamVariables(options.upstreams)
   const applications = (containers: readonly Container[]) =>
-    containers.map((container) => withVariables(withProbes(container, options), variables))
-  const sidecars = options.services.map((service, index) => sidecar(service, index, pod, options, settings))
-  const own = [initContainer(pod, options, settings, servers), ...(settings.nativeSidecars ? sidecars : [])]
+    containers.map((container) => withVariables(withRewrittenHandlers(container, options.rewrittenHandlers), variables))
+  const sidecars = sidecarServices(options).map((service, index) =>
+    sidecar({ service, index, users }, pod, options, settings),
+  )
+  const drainSeconds = drainSecondsOf(pod, settings)
+  const own = [initContainer(pod, options, settings, servers, users), ...(settings.nativeSidecars ? sidecars : [])]
   const others = applications(spec.initContainers ?? [])
   const running = startsSidecarFirst(pod, options, settings) ? 0 : others.findIndex(isNativeSidecar)
   const [before, behind] = running < 0 ? [others, []] : [others.slice(0, running), others.slice(running)]
@@ -70,8 +74,9 @@ export function injectedPod(
     },
     spec: {
       ...spec,
+      ...extendedGracePeriod(pod, drainSeconds),
       containers: [
-        ...applications(spec.containers).map((container) => withDrain(container, settings.drainSeconds)),
+        ...applications(spec.containers).map((container) => withDrain(container, drainSeconds)),
         // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
@@ -84,7 +89,7 @@ export function injectedPod(
 }
 
 /** Whether Envoy starts before the pod's own init containers, so that they can call the mesh. */
-export const startsSidecarFirst = (
+const startsSidecarFirst = (
   { metadata }: InjectablePod,
   { isNamespaced }: PodOptions,
   { sidecarFirst, nativeSidecars }: InjectionSettings,
@@ -94,7 +99,7 @@ export const startsSidecarFirst = (
 
 const STATUS_KEYS: readonly string[] = [
   ...[INJECTION_KEYS.transparentProxyStatus, INJECTION_KEYS.ipv6Status],
-  ...[INJECTION_KEYS.exposedPaths, INJECTION_KEYS.namespacesStatus],
+  ...[INJECTION_KEYS.exposedPaths, INJECTION_KEYS.listeners, INJECTION_KEYS.namespacesStatus],
 ]
 
 /** Drops what an earlier injection recorded, in case the manifest was copied from a running pod. */
@@ -106,8 +111,8 @@ const withoutStatus = (annotations: Readonly<Record<string, string>> = {}) =>
  * additional service logs in with a separate ServiceAccount. That account's token can only be mounted from a Secret,
  * which must have the same name as the account.
  */
-const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
-  services.length < 2
+const additionalServices = ({ spec }: InjectablePod, { services, isNamespaced }: PodOptions) =>
+  services.length < 2 || isNamespaced
     ? []
     : services.flatMap(({ name }, index) =>
         name === spec.serviceAccountName ? [] : [{ name, file: tokenFile(index) }],
@@ -128,7 +133,8 @@ function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: Pod
 }
 
 function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOptions) {
-  const { transparentProxy, exposedPaths, metrics, services, isNamespaced } = options
+  const { transparentProxy, exposedPaths, listeners, metrics, services, isNamespaced } = options
+  const scraped = listeners.find(({ kind }) => kind === 'scrape')
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
   const isExplicit = metadata.annotations?.[INJECTION_KEYS.servicePort] !== undefined || services.length > 1
@@ -138,6 +144,8 @@ function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOpti
     ...(transparentProxy ? { [INJECTION_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTION_KEYS.ipv6Status]: 'enabled' } : {}),
     ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
+    ...(listeners.length > 0 ? { [INJECTION_KEYS.listeners]: JSON.stringify(listeners) } : {}),
+    ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
     // A namespaced pod's ports come from its Services.
     ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
     ...(metrics.enabled
@@ -145,6 +153,7 @@ function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOpti
           'prometheus.io/scrape': 'true',
           'prometheus.io/port': String(metrics.port),
           'prometheus.io/path': metrics.path,
+          ...(metadata.annotations?.['prometheus.io/scheme'] === undefined ? {} : { 'prometheus.io/scheme': 'http' }),
         }
       : {}),
   }
@@ -158,28 +167,9 @@ const pathOf = ({ path, port, listenerPort, protocol }: ExposedPath): object => 
 const withVariables = (container: Container, variables: readonly object[]): Container =>
   variables.length === 0 ? container : { ...container, env: [...(container.env ?? []), ...variables] }
 
-/**
- * Adds a preStop delay, so that the application continues to serve briefly after termination begins. Downstream
- * services in other clusters learn of the termination a little later, and without the delay their connections would be
- * refused.
- */
-function withDrain(container: Container, seconds: number): Container {
-  if (seconds === 0 || container.lifecycle?.preStop !== undefined) return container
-  return { ...container, lifecycle: { ...container.lifecycle, preStop: { sleep: { seconds } } } }
-}
-
-/** Rewrites the kubelet's probes to exposed ports that do not require mTLS. */
-function withProbes(container: Container, { rewrittenProbes: movedProbes }: PodOptions): Container {
-  const changed = movedProbes.flatMap((exposed) => {
-    if (exposed.container !== container.name) return []
-    return [[exposed.probe, { ...container[exposed.probe], ...exposed.handler }] as const]
-  })
-  return changed.length === 0 ? container : { ...container, ...(Object.fromEntries(changed) as Record<string, Probe>) }
-}
-
 /** Returns `base`, with the service name appended if the pod has several services. */
 const named = (base: string, { name }: PodService, options: PodOptions): string =>
-  options.services.length > 1 ? `${base}-${name}` : base
+  sidecarServices(options).length > 1 ? `${base}-${name}` : base
 
 const bootstrapFile = (service: PodService, options: PodOptions): string =>
   `${DATA_DIR}/${named('envoy-bootstrap', service, options)}.json`
@@ -189,8 +179,10 @@ function initContainer(
   options: PodOptions,
   { image, imagePullPolicy, initResources, redirectorPort, nativeSidecars }: InjectionSettings,
   { httpAddress, grpcAddress, caPem, authMethod }: PodServerConnection,
+  users: SidecarUsers,
 ): Container {
-  const { transparentProxy, services, excluded, exposedPaths, metrics } = options
+  const { transparentProxy, excluded, exposedPaths, listeners, metrics } = options
+  const services = sidecarServices(options)
   const { program } = metrics
   const fieldOf = (name: string, fieldPath: string) => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   const isRedirected = transparentProxy && redirectorPort > 0
@@ -199,10 +191,10 @@ function initContainer(
   const user =
     transparentProxy && !isRedirected
       ? { runAsUser: 0, runAsNonRoot: false, capabilities: { drop: ['ALL'], add: ['NET_ADMIN'] } }
-      : { runAsUser: INIT_UID, runAsNonRoot: true, capabilities: { drop: ['ALL'] }, ...SECCOMP }
+      : { runAsUser: users.init, runAsNonRoot: true, capabilities: { drop: ['ALL'] }, ...SECCOMP }
   const open = [
     ...excluded.inboundPorts,
-    ...exposedPaths.map(({ listenerPort }) => listenerPort),
+    ...new Set([...exposedPaths, ...listeners].map(({ listenerPort }) => listenerPort)),
     ...services.map((_, index) => SIDECAR_PORTS.ready + index),
     ...(metrics.enabled ? [metrics.port] : []),
   ]
@@ -226,6 +218,7 @@ function initContainer(
               ({ name, file }) => `-service-token-file=${name}=${LOGIN_VOLUME_MOUNT.mountPath}/${file}`,
             ),
           ]),
+      ...(options.isNamespaced ? ['-namespaced'] : []),
       // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Otherwise a Job
       // must stop Envoy itself, and the no-op endpoint would wrongly report success.
       ...(nativeSidecars ? ['-answer-lifecycle'] : []),
@@ -234,7 +227,7 @@ function initContainer(
       ...(transparentProxy
         ? [
             ...(isRedirected ? [`-redirector=$(HOST_IP)`, `-redirector-port=${redirectorPort}`] : []),
-            `-proxy-uid=${PROXY_UID}`,
+            `-proxy-uid=${users.proxy}`,
             ...(options.redirectsIPv6 ? ['-ipv6=true'] : []),
             ...open.map((port) => `-exclude-inbound-port=${port}`),
             ...excluded.outboundPorts.map((port) => `-exclude-outbound-port=${port}`),
@@ -252,50 +245,42 @@ function initContainer(
       ...(caPem === '' ? [] : [{ name: 'HANSE_CA_PEM', value: caPem }]),
     ],
     resources: initResources,
-    securityContext: { ...user, runAsGroup: PROXY_UID, allowPrivilegeEscalation: false },
+    securityContext: { ...user, runAsGroup: users.proxy, allowPrivilegeEscalation: false },
     volumeMounts: [{ name: VOLUME, mountPath: DATA_DIR }, ...(authMethod === '' ? [] : [LOGIN_VOLUME_MOUNT])],
   }
 }
 
-/**
- * The preStop hook that drains Envoy's listeners before the application is stopped. On an image without a shell it
- * fails harmlessly.
- */
-function drainCommand(admin: number): readonly string[] {
-  const request =
-    'POST /drain_listeners?graceful HTTP/1.1\\r\\nHost: pod\\r\\nContent-Length: 0\\r\\nConnection: close\\r\\n\\r\\n'
-  return ['bash', '-c', `exec 3<>/dev/tcp/127.0.0.1/${admin} && printf '${request}' >&3 && cat <&3`]
-}
-
 function sidecar(
-  service: PodService,
-  index: number,
-  { metadata }: InjectablePod,
+  { service, index, users }: { readonly service: PodService; readonly index: number; readonly users: SidecarUsers },
+  pod: InjectablePod,
   options: PodOptions,
-  { envoyImage, imagePullPolicy, concurrency, sidecarResources }: InjectionSettings,
+  settings: InjectionSettings,
 ): Container {
-  const annotations = new Annotations(metadata.annotations)
+  const { envoyImage, imagePullPolicy, concurrency, sidecarResources } = settings
+  const annotations = new Annotations(pod.metadata.annotations)
   const threads = annotations.int('consul-envoy-proxy-concurrency', concurrency, { max: 1_024 })
   const probe = { httpGet: { path: '/ready', port: SIDECAR_PORTS.ready + index }, timeoutSeconds: 2 }
+  const flags = [
+    ['--config-path', bootstrapFile(service, options)],
+    ['--concurrency', String(threads)],
+    ['--disable-hot-restart'],
+    // Make Envoy signal downstream clients to close long-lived connections as soon as the configuration changes or the
+    // pod terminates.
+    ['--drain-strategy', 'immediate'],
+  ]
   return {
     name: named('envoy-sidecar', service, options),
     image: envoyImage,
     imagePullPolicy,
     restartPolicy: 'Always',
-    command: [
-      ...['envoy', '--config-path', bootstrapFile(service, options), '--concurrency', String(threads)],
-      // Make Envoy signal downstream clients to close long-lived connections as soon as the configuration changes or
-      // the pod terminates.
-      ...['--disable-hot-restart', '--drain-strategy', 'immediate'],
-      ...annotations.text('envoy-extra-args').split(/\s+/).filter(Boolean),
-    ],
+    command: ['envoy', ...envoyArguments(flags, annotations)],
     resources: resourcesOf(annotations, sidecarResources),
-    lifecycle: { preStop: { exec: { command: drainCommand(SIDECAR_PORTS.admin + index) } } },
+    lifecycle: { preStop: sidecarPreStop(pod, SIDECAR_PORTS.admin + index, settings) },
     // Application containers start only once Envoy has its configuration.
     startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
     readinessProbe: { ...probe, periodSeconds: 10 },
     securityContext: {
-      ...{ runAsUser: PROXY_UID, runAsGroup: PROXY_UID, runAsNonRoot: true, readOnlyRootFilesystem: true },
+      ...{ runAsUser: users.proxy, runAsGroup: users.proxy, runAsNonRoot: true, readOnlyRootFilesystem: true },
       ...{ allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] }, ...SECCOMP },
     },
     volumeMounts: [

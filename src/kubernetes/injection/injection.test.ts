@@ -83,6 +83,12 @@ const programsOf = ({ spec }: InjectablePod) => ({
 /** Adjusts the recorded pod for a known difference: environment variable names here omit the part after a dot. */
 const withNames = (text: string) => text.replaceAll('"DB.SVC_', '"DB_').replaceAll('"PAY.SVC.DC2.DC_', '"PAY_')
 
+/** Adjusts the recorded pod for a known difference: Consul leaves a TCP probe as it is, so that it always passes. */
+const withTcpProbe = (text: string, exposedPaths: string | undefined) =>
+  exposedPaths === undefined
+    ? text
+    : text.replace('"tcpSocket":{"port":9090}', '"httpGet":{"path":"/ready","port":20301,"scheme":"HTTP"}')
+
 for (const [name, { what, flags, request, patched, unchanged }] of Object.entries(recorded.pods)) {
   // Hanse has no CNI plugin that would read a pod's redirect rules.
   if (name === 'cni') continue
@@ -91,11 +97,15 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
     if (unchanged !== undefined) return assert.deepEqual(pod, request)
     assert.ok(patched)
     const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = patched.metadata.annotations ?? {}
-    const { [INJECTION_KEYS.exposedPaths]: paths, ...marks } = pod.metadata.annotations ?? {}
+    const {
+      [INJECTION_KEYS.exposedPaths]: paths,
+      [INJECTION_KEYS.listeners]: _listeners,
+      ...marks
+    } = pod.metadata.annotations ?? {}
     assert.deepEqual(marks, annotations)
     assert.equal(paths !== undefined, /"port":20[345]\d\d/.test(JSON.stringify(pod.spec.containers)))
     assert.deepEqual(pod.metadata.labels, patched.metadata.labels)
-    assert.deepEqual(programsOf(pod), JSON.parse(withNames(JSON.stringify(programsOf(patched)))))
+    assert.deepEqual(programsOf(pod), JSON.parse(withTcpProbe(withNames(JSON.stringify(programsOf(patched))), paths)))
     const sidecars = (pod.spec.initContainers ?? []).filter((each) => each.name.startsWith('envoy-sidecar'))
     const theirs = patched.spec.containers.filter((each) => each.name.startsWith('envoy-sidecar'))
     assert.deepEqual(
@@ -112,7 +122,6 @@ const TAKEN = new Set([
   'service-account',
   'two-services-metrics',
   'two-services-merging',
-  'extra-args-quote',
   'dns-not-a-bool',
 ])
 

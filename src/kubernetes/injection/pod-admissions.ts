@@ -1,12 +1,20 @@
 /**
- * Serves the admission reviews of pods on every controller replica: looks up the pod's namespace, on which the decision
+ * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace, on which the decision
  * depends, and applies the rules of admission.ts.
  */
 import { messageOf } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
 import { NAMESPACES } from '../api/resources.ts'
-import { type AdmissionResponse, admitPod, type InjectionContext, mayBeInjected } from './admission.ts'
+import {
+  type AdmissionResponse,
+  admitPod,
+  type InjectionContext,
+  mayBeInjected,
+  podTemplateOf,
+  podTemplateWarnings,
+  type Workload,
+} from './admission.ts'
 import type { InjectablePod } from './pods.ts'
 
 /** Well below the webhook's timeout of 10 seconds. */
@@ -27,12 +35,20 @@ export class PodAdmissions {
     this.#namespaces = new Informer({ resource: NAMESPACES, onChange: () => {} }, dependencies)
   }
 
-  readonly admit = async (pod: InjectablePod, namespace: string): Promise<AdmissionResponse> =>
-    admitPod(pod, namespace, await this.#contextFor(pod, namespace))
-
-  async #contextFor(pod: InjectablePod, name: string): Promise<InjectionContext> {
+  readonly admit = async (pod: InjectablePod, name: string): Promise<AdmissionResponse> => {
     // Fast path: a pod that stays outside the mesh in any namespace does not wait for the lookup.
     const namespace = mayBeInjected(pod, name, this.#release) ? await this.#namespace(name) : undefined
+    return admitPod(pod, name, this.#contextIn(namespace))
+  }
+
+  /** Allows every workload, with the warnings for its pods. */
+  readonly admitWorkload = async (workload: Workload, name: string): Promise<AdmissionResponse> => {
+    const template = podTemplateOf(workload)
+    const warnings = template && podTemplateWarnings(template, name, this.#contextIn(await this.#namespace(name)))
+    return { allowed: true, ...(warnings?.length ? { warnings } : {}) }
+  }
+
+  #contextIn(namespace: KubeObject | undefined): InjectionContext {
     const { labels = {}, annotations = {} } = namespace?.metadata ?? {}
     return { ...this.#release, labelsOf: () => labels, annotationsOf: () => annotations }
   }

@@ -1,19 +1,22 @@
 /**
  * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
-import { GRPC_HEALTH_CHECK, type Infer, int, string, struct } from '#codec'
+import { isIP } from 'node:net'
+import { type Infer, int, string, struct } from '#codec'
+import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG, type PodListener, podListenersOf } from '#mesh'
 import { Annotations, INJECTION_KEYS, invalidAnnotation } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { type InjectablePod, isNativeSidecar, PROBES, type Probe, portOf } from './pods.ts'
+import { handlersToRewrite, type RewrittenHandler } from './kubelet-handlers.ts'
+import { type MetricsEndpoint, mergedMetrics, scrapeListeners } from './pod-metrics.ts'
+import { type InjectablePod, portOf } from './pods.ts'
+import { SIDECAR_PORTS } from './sidecar-ports.ts'
+import { drainSecondsOf } from './termination.ts'
 import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
 
 /** Kubernetes system namespaces. Sidecar injection must never prevent their pods from starting. */
 const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
-/**
- * Base port for each kind of rewritten probe. A container's probe is exposed on the base port plus the container's
- * index.
- */
-const FIRST_PROBE_PORT = { livenessProbe: 20_300, readinessProbe: 20_400, startupProbe: 20_500 } as const
+const PORTS = { min: 1, max: 65_535 }
+const USER_IDS = { max: 2 ** 32 - 2 }
 
 /** A service that a pod offers. */
 export interface PodService {
@@ -31,14 +34,6 @@ const ExposedPath = struct('ExposedPath', {
 })
 export type ExposedPath = Infer<typeof ExposedPath>
 
-/** A kubelet probe that is rewritten to use an exposed path. */
-export interface RewrittenProbe extends ExposedPath {
-  readonly container: string
-  readonly probe: (typeof PROBES)[number]
-  /** The rewritten probe handler. */
-  readonly handler: Pick<Probe, 'httpGet' | 'grpc'>
-}
-
 /** A pod's Prometheus metrics settings. */
 export interface PodMetrics {
   readonly enabled: boolean
@@ -46,7 +41,7 @@ export interface PodMetrics {
   readonly port: number
   readonly path: string
   /** The application's metrics endpoint, to merge with the sidecar's metrics; undefined if merging is off. */
-  readonly program: { readonly port: number; readonly path: string } | undefined
+  readonly program: MetricsEndpoint | undefined
 }
 
 /** A pod's resolved mesh options. */
@@ -58,8 +53,12 @@ export interface PodOptions {
   readonly transparentProxy: boolean
   readonly redirectsIPv6: boolean
   readonly exposedPaths: readonly ExposedPath[]
-  /** The kubelet probes to rewrite; empty for a pod that is already injected. */
-  readonly rewrittenProbes: readonly RewrittenProbe[]
+  /** The plaintext listeners for probes, hooks and the application's metrics. */
+  readonly listeners: readonly PodListener[]
+  /** Entries for `Proxy.Config` in the registration of the pod's first sidecar. */
+  readonly proxyConfig: Readonly<Record<string, unknown>>
+  /** The probes and hooks to rewrite; empty for a pod that is already injected. */
+  readonly rewrittenHandlers: readonly RewrittenHandler[]
   readonly excluded: {
     readonly inboundPorts: readonly number[]
     readonly outboundPorts: readonly number[]
@@ -129,41 +128,99 @@ export function podOptions(
     ? annotations.text('transparent-proxy-ipv6-status') === 'enabled'
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
-  if (services.length > 1 && transparentProxy) {
+  if (services.length > 1 && transparentProxy && !isNamespaced) {
     throw invalidAnnotation(
       'connect-service',
       annotations.text('connect-service'),
       'a single service, unless transparent-proxy is "false"',
     )
   }
-  const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
-  const rewrittenProbes = !isStored && transparentProxy && overwrites ? probesToRewrite(pod) : []
+  const metrics = {
+    enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
+    port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
+    path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
+  }
+  const excluded = exclusionsOf(annotations, !isStored && transparentProxy)
+  if (!isStored) assertValidNames(services, isNamespaced)
+  const access = isStored
+    ? storedAccess(annotations)
+    : plaintextAccess(pod, settings, { transparentProxy, metrics, excluded })
+  const ports = { metricsPort: metrics.port, servicePort: services[0]?.port ?? 0 }
+  const withPodName = (text: string) => text.replaceAll('$POD_NAME', () => pod.metadata.name)
+  const tags = [...annotations.escapedWords('service-tags'), ...annotations.escapedWords('connect-service-tags')]
+  const meta = Object.entries(annotations.group('service-meta-'))
   return {
-    isNamespaced,
-    services,
+    ...{ isNamespaced, services, transparentProxy, excluded, ...access },
     upstreams: upstreamsOf(annotations, isNamespaced ? naming : undefined),
-    transparentProxy,
     redirectsIPv6: transparentProxy && redirectsIPv6,
-    exposedPaths: isStored
-      ? annotations.objects('exposed-paths').map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' }))
-      : rewrittenProbes,
-    rewrittenProbes,
-    excluded: {
-      inboundPorts: annotations.numbers('transparent-proxy-exclude-inbound-ports', 'ports'),
-      outboundPorts: annotations.numbers('transparent-proxy-exclude-outbound-ports', 'ports'),
-      outboundCidrs: annotations.words('transparent-proxy-exclude-outbound-cidrs'),
-      userIds: annotations.numbers('transparent-proxy-exclude-uids', 'user IDs'),
-    },
-    metrics: {
-      enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
-      port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
-      path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
-      // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
-      // injected, because an invalid annotation would deregister that pod.
-      program: isStored ? undefined : mergedMetrics(pod, annotations, settings, services),
-    },
-    tags: [...annotations.words('service-tags'), ...annotations.words('connect-service-tags')],
-    meta: annotations.group('service-meta-'),
+    proxyConfig: access.listeners.length > 0 ? { [POD_LISTENERS_CONFIG]: access.listeners } : {},
+    // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
+    // injected, because an invalid annotation would deregister that pod.
+    metrics: { ...metrics, program: isStored ? undefined : mergedMetrics(pod, settings, ports) },
+    tags: tags.map(withPodName),
+    meta: Object.fromEntries(meta.map(([key, value]) => [key, withPodName(value)])),
+  }
+}
+
+/** The services that get an Envoy of their own. One Envoy serves all services of a namespaced pod. */
+export const sidecarServices = ({ services, isNamespaced }: PodOptions): readonly PodService[] =>
+  isNamespaced ? services.slice(0, 1) : services
+
+/** @param isChecked - whether the values will reach the init container, which fails on an invalid one */
+function exclusionsOf(annotations: Annotations, isChecked: boolean): PodOptions['excluded'] {
+  const [ports, userIds] = isChecked ? [PORTS, USER_IDS] : [{}, {}]
+  const outboundCidrs = annotations.words('transparent-proxy-exclude-outbound-cidrs')
+  const invalid = isChecked ? outboundCidrs.find((text) => !isNetwork(text)) : undefined
+  if (invalid !== undefined)
+    throw invalidAnnotation('transparent-proxy-exclude-outbound-cidrs', invalid, 'a CIDR, such as 10.0.0.0/8')
+  return {
+    inboundPorts: annotations.numbers('transparent-proxy-exclude-inbound-ports', 'ports', ports),
+    outboundPorts: annotations.numbers('transparent-proxy-exclude-outbound-ports', 'ports', ports),
+    outboundCidrs,
+    userIds: annotations.numbers('transparent-proxy-exclude-uids', 'user IDs', userIds),
+  }
+}
+
+function isNetwork(text: string): boolean {
+  const [, address = '', length = '0'] = /^([\da-f.:]+)(?:\/(\d{1,3}))?$/i.exec(text) ?? []
+  return isIP(address) !== 0 && Number(length) <= (isIP(address) === 4 ? 32 : 128)
+}
+
+/** In the `default` namespace, a name with the separator would be a service of another namespace. */
+function assertValidNames(services: readonly PodService[], isNamespaced: boolean): void {
+  const forged = isNamespaced ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
+  if (forged !== undefined)
+    throw invalidAnnotation('connect-service', forged.name, `a name without "_": the pod's namespace is added to it`)
+}
+
+type PlaintextAccess = Pick<PodOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers'>
+
+const storedAccess = (annotations: Annotations): PlaintextAccess => ({
+  exposedPaths: annotations
+    .objects('exposed-paths')
+    .map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' })),
+  listeners: podListenersOf(annotations.objects('pod-listeners')),
+  rewrittenHandlers: [],
+})
+
+/** Chooses how the kubelet and Prometheus reach a new pod's application. */
+function plaintextAccess(
+  pod: InjectablePod,
+  settings: InjectionSettings,
+  options: Pick<PodOptions, 'transparentProxy' | 'excluded'> & { metrics: Omit<PodMetrics, 'program'> },
+): PlaintextAccess {
+  const { transparentProxy, metrics, excluded } = options
+  const annotations = new Annotations(pod.metadata.annotations)
+  const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
+  const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
+  const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
+  const drainSeconds = drainSecondsOf(pod, settings)
+  const rewrittenHandlers = transparentProxy && overwrites ? handlersToRewrite(pod, { directPorts, drainSeconds }) : []
+  const scraped = transparentProxy && !metrics.enabled ? scrapeListeners(pod, directPorts) : []
+  return {
+    rewrittenHandlers,
+    exposedPaths: rewrittenHandlers.flatMap(({ exposedPath }) => exposedPath ?? []),
+    listeners: [...rewrittenHandlers.flatMap(({ listener }) => listener ?? []), ...scraped],
   }
 }
 
@@ -185,44 +242,5 @@ function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly
     if (port === 0)
       throw invalidAnnotation('connect-service-port', annotated, 'a port number or the name of a container port')
     return { name, port }
-  })
-}
-
-/** Returns the application's metrics endpoint if metrics merging is enabled. */
-function mergedMetrics(
-  { spec }: InjectablePod,
-  annotations: Annotations,
-  { metrics }: InjectionSettings,
-  [first]: readonly PodService[],
-): PodMetrics['program'] {
-  const isShown = annotations.bool('enable-metrics', metrics.enabled)
-  const isMerged = annotations.bool('enable-metrics-merging', metrics.merged)
-  const annotated = annotations.text('service-metrics-port')
-  const port = annotated === '' ? (first?.port ?? 0) : portOf(spec.containers, annotated)
-  if (annotated !== '' && port === 0)
-    throw invalidAnnotation('service-metrics-port', annotated, 'a port number or the name of a container port')
-  return isShown && isMerged && port > 0
-    ? { port, path: annotations.text('service-metrics-path') || '/metrics' }
-    : undefined
-}
-
-/** The HTTP and gRPC probes, each with an exposed port that bypasses mTLS. */
-function probesToRewrite({ spec }: InjectablePod): readonly RewrittenProbe[] {
-  const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
-  return PROBES.flatMap((probe) => {
-    return containers.flatMap((container, index): RewrittenProbe[] => {
-      const { httpGet, grpc } = container[probe] ?? {}
-      const listenerPort = FIRST_PROBE_PORT[probe] + index
-      const moved = { container: container.name, probe, listenerPort }
-      if (grpc) {
-        const handler = { grpc: { ...grpc, port: listenerPort } }
-        return [{ ...moved, path: GRPC_HEALTH_CHECK, port: grpc.port, protocol: 'http2', handler }]
-      }
-      if (!httpGet) return []
-      const isSecure = httpGet.scheme === 'HTTPS'
-      const handler = { httpGet: { ...httpGet, ...(isSecure ? { scheme: 'HTTP' } : {}), port: listenerPort } }
-      const port = portOf(containers, httpGet.port)
-      return [{ ...moved, path: httpGet.path ?? '/', port, protocol: isSecure ? 'https' : '', handler }]
-    })
   })
 }

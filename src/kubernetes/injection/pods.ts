@@ -3,10 +3,20 @@
  */
 import type { Pod } from '../api/resources.ts'
 
-/** A kubelet probe. */
-export interface Probe {
-  readonly httpGet?: { readonly path?: string; readonly port: number | string; readonly scheme?: string }
+/** A probe or a lifecycle hook. */
+export interface Handler {
+  readonly httpGet?: {
+    readonly path?: string
+    readonly port: number | string
+    readonly scheme?: string
+    readonly host?: string
+    readonly httpHeaders?: readonly { readonly name: string; readonly value: string }[]
+  }
+  readonly tcpSocket?: { readonly port: number | string; readonly host?: string }
   readonly grpc?: { readonly port: number; readonly service?: string }
+  readonly exec?: { readonly command?: readonly string[] }
+  readonly sleep?: { readonly seconds: number }
+  readonly periodSeconds?: number
   readonly [field: string]: unknown
 }
 
@@ -14,15 +24,15 @@ export interface Probe {
 export interface Container {
   readonly name: string
   readonly image?: string
-  readonly ports?: readonly { readonly name?: string; readonly containerPort: number }[]
+  readonly ports?: readonly { readonly name?: string; readonly containerPort: number; readonly protocol?: string }[]
   readonly env?: readonly object[]
   readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string; readonly readOnly?: boolean }[]
   readonly securityContext?: { readonly runAsUser?: number; readonly [field: string]: unknown }
   readonly restartPolicy?: string
-  readonly lifecycle?: { readonly preStop?: object; readonly postStart?: object }
-  readonly livenessProbe?: Probe
-  readonly readinessProbe?: Probe
-  readonly startupProbe?: Probe
+  readonly lifecycle?: { readonly preStop?: Handler; readonly postStart?: Handler }
+  readonly livenessProbe?: Handler
+  readonly readinessProbe?: Handler
+  readonly startupProbe?: Handler
   readonly [field: string]: unknown
 }
 
@@ -35,6 +45,7 @@ export interface InjectablePod extends Pod {
     readonly serviceAccountName?: string
     readonly securityContext?: { readonly runAsUser?: number }
     readonly hostNetwork?: boolean
+    readonly terminationGracePeriodSeconds?: number
   }
 }
 

@@ -1,15 +1,47 @@
 /**
- * Rejects application containers that run as Envoy's UID. The redirection rules exempt that UID, so the outbound
- * connections of such containers would bypass the proxy. Admission sees only `runAsUser`, not the USER of an image. No
- * I/O.
+ * The UIDs of the injected containers. The redirection rules exempt Envoy's UID, so the outbound connections of an
+ * application container with that UID would bypass the proxy, and the webhook rejects it. Admission sees only
+ * `runAsUser`, not the USER of an image. No I/O.
  */
 import { kubernetesError } from '../errors.ts'
 import { INJECTION_KEYS } from './annotations.ts'
-import { PROXY_UID } from './injected-pod.ts'
 import type { Container, InjectablePod } from './pods.ts'
 
-/** A pod with transparent proxy has one service, so its sidecar's name has no suffix. */
+/** The UIDs of Envoy, and of the init container when it needs no privileges. */
+export interface SidecarUsers {
+  readonly proxy: number
+  readonly init: number
+}
+
+/** The UIDs outside OpenShift. */
+export const DEFAULT_USERS: SidecarUsers = { proxy: 5995, init: 5996 }
+
+/** A pod with transparent proxy has one sidecar, so the sidecar's name has no suffix. */
 const SIDECAR_CONTAINER_NAME = 'envoy-sidecar'
+const UID_RANGE = 'openshift.io/sa.scc.uid-range'
+
+/**
+ * Returns the last two UIDs of the namespace's range that the pod does not use. OpenShift gives the first UID to
+ * containers that name none.
+ *
+ * @throws POD_NO_UID_RANGE
+ */
+export function openShiftUsers(
+  { metadata, spec }: InjectablePod,
+  namespaceAnnotations: Readonly<Record<string, string>>,
+): SidecarUsers {
+  const [, start, form, end] = /^(\d{1,10})([/-])(\d{1,10})(?:,|$)/.exec(namespaceAnnotations[UID_RANGE] ?? '') ?? []
+  const first = Number(start)
+  const last = form === '/' ? first + Number(end) - 1 : Number(end)
+  const owners = [spec, ...spec.containers, ...(spec.initContainers ?? [])]
+  const used = new Set(owners.map(({ securityContext }) => securityContext?.runAsUser))
+  const free: number[] = []
+  for (let uid = last; uid > first && free.length < 2; uid--) if (!used.has(uid)) free.push(uid)
+  const [proxy, init] = free
+  if (proxy === undefined || init === undefined)
+    throw kubernetesError('POD_NO_UID_RANGE', { namespace: metadata.namespace ?? '', annotation: UID_RANGE })
+  return { proxy, init }
+}
 
 /**
  * Rejects an injected pod if one of its containers runs as Envoy's user.
@@ -19,13 +51,16 @@ const SIDECAR_CONTAINER_NAME = 'envoy-sidecar'
  */
 export function assertNoContainerRunsAsProxy(
   { metadata, spec }: InjectablePod,
-  containers: readonly Container[] = [...(spec.initContainers ?? []), ...spec.containers],
+  containers?: readonly Container[],
 ): void {
   if (metadata.annotations?.[INJECTION_KEYS.transparentProxyStatus] !== 'enabled') return
-  for (const { name, securityContext } of containers) {
+  const all = [...(spec.initContainers ?? []), ...spec.containers]
+  const sidecar = all.find(({ name }) => name === SIDECAR_CONTAINER_NAME)
+  const user = sidecar?.securityContext?.runAsUser ?? DEFAULT_USERS.proxy
+  for (const { name, securityContext } of containers ?? all) {
     const own = securityContext?.runAsUser
-    if (name === SIDECAR_CONTAINER_NAME || (own ?? spec.securityContext?.runAsUser) !== PROXY_UID) continue
+    if (name === SIDECAR_CONTAINER_NAME || (own ?? spec.securityContext?.runAsUser) !== user) continue
     const field = own === undefined ? "the pod's securityContext.runAsUser" : 'its securityContext.runAsUser'
-    throw kubernetesError('POD_RUNS_AS_PROXY', { container: name, user: PROXY_UID, field })
+    throw kubernetesError('POD_RUNS_AS_PROXY', { container: name, user, field })
   }
 }

@@ -3,6 +3,7 @@
  * registrations.
  */
 
+import { POD_LISTENERS_CONFIG } from '#mesh'
 import { registrarOf } from '../../registration/pod-instances.ts'
 import { injectedPod } from '../injected-pod.ts'
 import { InjectionSettings } from '../injection-settings.ts'
@@ -36,4 +37,24 @@ export function runningPod({ name, podIPs, clusterIPs, hostIP, servers }: Runnin
     (command as readonly string[]).join(' '),
   )
   return { init, envoy, registrations: registrarOf([service], SETTINGS)({ ...pod, status }) }
+}
+
+/**
+ * Injects a pod, and returns the parts of its sidecar that serve the kubelet and Prometheus.
+ *
+ * @param freePort - replaces each listener's port
+ */
+export function injectedSidecar(written: InjectablePod, freePort: () => number | undefined) {
+  const metrics = { ...SETTINGS.metrics, enabled: false }
+  const settings = { ...SETTINGS, overwriteProbes: true, drainSeconds: 1, metrics }
+  const servers = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
+  const pod = injectedPod(written, podOptions(written, {}, settings), settings, servers)
+  const options = podOptions(pod, {}, settings)
+  const ports = new Map(options.listeners.map(({ listenerPort }) => [listenerPort, freePort() ?? 0]))
+  const listeners = options.listeners.map((each) => ({ ...each, listenerPort: ports.get(each.listenerPort) ?? 0 }))
+  const Paths = options.exposedPaths.map(({ path: Path, port: LocalPathPort, listenerPort }) => ({
+    ...{ Path, LocalPathPort, ListenerPort: ports.get(listenerPort) },
+  }))
+  const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.exec?.command ?? []
+  return { listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG]: listeners }, Expose: { Paths } } }
 }

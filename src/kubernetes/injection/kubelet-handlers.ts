@@ -1,0 +1,109 @@
+/**
+ * Points the kubelet's probes and lifecycle hooks at plaintext listeners of the sidecar, because transparent proxy
+ * leaves only mTLS on the application's ports. No I/O.
+ */
+import { GRPC_HEALTH_CHECK } from '#codec'
+import { PodListener } from '#mesh'
+import { type Container, type Handler, type InjectablePod, isNativeSidecar, PROBES, portOf } from './pods.ts'
+import { FIRST_HANDLER_PORT, SIDECAR_PORTS } from './sidecar-ports.ts'
+
+const HOOKS = ['postStart', 'preStop'] as const
+const DEFAULT_PERIOD_SECONDS = 10
+
+/** A probe or hook that is rewritten to use a port of the sidecar. */
+export interface RewrittenHandler {
+  readonly container: string
+  readonly field: keyof typeof FIRST_HANDLER_PORT
+  /** The whole probe or hook after the rewrite. */
+  readonly handler: Handler
+  /** A gRPC probe needs only an exposed path. */
+  readonly listener?: PodListener
+  /** For probes. Servers of a release that has no pod listeners serve this path instead. */
+  readonly exposedPath?: { path: string; port: number; listenerPort: number; protocol: string }
+}
+
+/** What the rewrite depends on besides the pod. */
+export interface RewriteOptions {
+  /** The inbound ports that bypass the sidecar, or that the sidecar itself listens on. */
+  readonly directPorts: readonly number[]
+  /** How long Envoy holds the request of a preStop hook. */
+  readonly drainSeconds: number
+}
+
+/** Returns the probes and hooks that would not reach the application as they are written. */
+export function handlersToRewrite({ spec }: InjectablePod, options: RewriteOptions): readonly RewrittenHandler[] {
+  const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
+  return [...PROBES, ...HOOKS].flatMap((field) =>
+    containers.flatMap((container, index): RewrittenHandler[] => {
+      const isHook = field === 'postStart' || field === 'preStop'
+      const written = isHook ? container.lifecycle?.[field] : container[field]
+      const action = written?.httpGet ?? (isHook ? undefined : (written?.tcpSocket ?? written?.grpc))
+      // With a host, the kubelet does not connect to the pod's address.
+      if (written === undefined || action === undefined || ('host' in action && action.host)) return []
+      const port = portOf([container, ...containers], action.port)
+      const isDirect = options.directPorts.includes(port) && (isHook || written.tcpSocket !== undefined)
+      if (port === 0 || isDirect) return []
+      const ports = { port, listenerPort: FIRST_HANDLER_PORT[field] + index }
+      const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
+      const { exposedPath, ...change } = rewrite(written, ports, delayMs)
+      return [{ container: container.name, field, ...change, ...(isHook ? {} : { exposedPath }) }]
+    }),
+  )
+}
+
+function rewrite(written: Handler, ports: { port: number; listenerPort: number }, delayMs: number) {
+  const { tcpSocket: _, ...rest } = written
+  const { httpGet, grpc, periodSeconds = DEFAULT_PERIOD_SECONDS } = written
+  const { listenerPort } = ports
+  if (grpc) {
+    const exposedPath = { path: GRPC_HEALTH_CHECK, ...ports, protocol: 'http2' }
+    return { handler: { ...rest, grpc: { ...grpc, port: listenerPort } }, exposedPath }
+  }
+  if (!httpGet) {
+    // Envoy would accept the connection of a TCP probe even while the application is down.
+    return {
+      handler: { ...rest, httpGet: { path: '/ready', port: listenerPort, scheme: 'HTTP' } },
+      listener: PodListener.of({ kind: 'connect', ...ports, target: '/ready', delayMs: periodSeconds * 500 }),
+      exposedPath: { path: '/ready', port: SIDECAR_PORTS.ready, listenerPort, protocol: '' },
+    }
+  }
+  const protocol = httpGet.scheme === 'HTTPS' ? 'https' : ''
+  const target = requestTarget(httpGet.path ?? '')
+  const headers = httpGet.httpHeaders?.map(({ name }) => name.toLowerCase()) ?? null
+  return {
+    handler: { ...rest, httpGet: { ...httpGet, ...(protocol ? { scheme: 'HTTP' } : {}), port: listenerPort } },
+    listener: PodListener.of({ kind: 'request', ...ports, target, protocol, headers, delayMs }),
+    exposedPath: { path: target.split('?')[0] ?? '/', ...ports, protocol },
+  }
+}
+
+const percentEncoded = (bytes: Buffer): string =>
+  bytes
+    .toString('latin1')
+    .replace(/[^\w.~$&+,/:;=@-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
+
+/** Returns the request target that the kubelet sends for the `path` of an `httpGet`, which it parses as a Go URL. */
+export function requestTarget(written: string): string {
+  const [, path = '', query = ''] = /^(?:(?:[a-z][a-z\d+.-]*:)?\/\/[^/?#]+)?([^?#]*)(\?[^#]*)?/i.exec(written) ?? []
+  const absolute = (text: string) => (text.startsWith('/') ? text : `/${text}`)
+  // The kubelet takes text that is not a valid URL as a path, including any `?`.
+  if (/%(?![\da-f]{2})/i.test(path)) return absolute(percentEncoded(Buffer.from(written)))
+  if (/^[\w.~!$&'()*+,;=:@[\]%/-]*$/.test(path)) return absolute(path) + query
+  const decoded = Buffer.from(path)
+    .toString('latin1')
+    .replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+  return absolute(percentEncoded(Buffer.from(decoded, 'latin1'))) + query
+}
+
+/** Applies the rewrites that belong to a container. */
+export function withRewrittenHandlers(container: Container, rewritten: readonly RewrittenHandler[]): Container {
+  let changed = container
+  for (const { field, handler } of rewritten.filter((each) => each.container === container.name)) {
+    const isHook = field === 'postStart' || field === 'preStop'
+    changed = {
+      ...changed,
+      ...(isHook ? { lifecycle: { ...changed.lifecycle, [field]: handler } } : { [field]: handler }),
+    }
+  }
+  return changed
+}

@@ -1,0 +1,69 @@
+/**
+ * Decides what Prometheus scrapes in an injected pod: the sidecar's metrics, the application's, or both. No I/O.
+ */
+import { PodListener } from '#mesh'
+import { Annotations, invalidAnnotation } from './annotations.ts'
+import type { InjectionSettings } from './injection-settings.ts'
+import { requestTarget } from './kubelet-handlers.ts'
+import { type InjectablePod, portOf } from './pods.ts'
+import { APPLICATION_METRICS_PORT } from './sidecar-ports.ts'
+
+/** An HTTP endpoint of the application that serves metrics. */
+export interface MetricsEndpoint {
+  readonly port: number
+  readonly path: string
+}
+
+/** Returns the endpoint that the pod's own `prometheus.io` annotations name, if they ask for scraping. */
+export function annotatedMetrics({
+  metadata,
+  spec,
+}: InjectablePod): (MetricsEndpoint & { isTls: boolean }) | undefined {
+  const own = (name: string) => metadata.annotations?.[`prometheus.io/${name}`]?.trim() ?? ''
+  // Without a port annotation, Prometheus tries the declared ports.
+  const declared = spec.containers.flatMap(({ ports }) => ports ?? [])[0]?.containerPort ?? 0
+  const port = own('port') === '' ? declared : portOf(spec.containers, own('port'))
+  if (own('scrape') !== 'true' || port < 1 || port > 65_535) return undefined
+  return { port, path: requestTarget(own('path') || '/metrics'), isTls: own('scheme') === 'https' }
+}
+
+/**
+ * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's
+ * `prometheus.io` annotations, so the endpoint that they named is merged by default.
+ *
+ * @param sidecar - the sidecar's own metrics port, and the port of the pod's service
+ * @throws ANNOTATION_INVALID
+ */
+export function mergedMetrics(
+  pod: InjectablePod,
+  { metrics }: InjectionSettings,
+  sidecar: { readonly metricsPort: number; readonly servicePort: number },
+): MetricsEndpoint | undefined {
+  const annotations = new Annotations(pod.metadata.annotations)
+  const found = annotatedMetrics(pod)
+  const hasPort = pod.metadata.annotations?.['prometheus.io/port'] !== String(sidecar.metricsPort)
+  const own = found?.isTls === false && hasPort ? found : undefined
+  const isShown = annotations.bool('enable-metrics', metrics.enabled)
+  const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)
+  const annotated = annotations.text('service-metrics-port')
+  const port = annotated === '' ? (own?.port ?? sidecar.servicePort) : portOf(pod.spec.containers, annotated)
+  if (annotated !== '' && port === 0)
+    throw invalidAnnotation('service-metrics-port', annotated, 'a port number or the name of a container port')
+  const path = requestTarget(annotations.text('service-metrics-path') || (annotated === '' && own?.path) || '/metrics')
+  return isShown && isMerged && port > 0 ? { port, path } : undefined
+}
+
+/**
+ * Returns the listener that keeps the pod's own `prometheus.io` annotations working with transparent proxy. An HTTPS
+ * endpoint gets none, because the listener would expose it in plaintext.
+ *
+ * @param directPorts - the inbound ports that need no mTLS anyway
+ * @throws ANNOTATION_INVALID
+ */
+export function scrapeListeners(pod: InjectablePod, directPorts: readonly number[]): readonly PodListener[] {
+  const own = annotatedMetrics(pod)
+  const isExposed = new Annotations(pod.metadata.annotations).bool('transparent-proxy-expose-metrics', true)
+  if (!isExposed || own === undefined || own.isTls || directPorts.includes(own.port)) return []
+  const target = own.path.split('?')[0] ?? ''
+  return [PodListener.of({ kind: 'scrape', listenerPort: APPLICATION_METRICS_PORT, port: own.port, target })]
+}

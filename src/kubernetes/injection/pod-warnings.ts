@@ -1,0 +1,132 @@
+/**
+ * Warnings about a pod as its author wrote it: what will not work in the mesh, and how to fix it. No I/O.
+ */
+import { foldCase } from '#base'
+import { annotationWarnings, noEffect, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
+import { Annotations, INJECT_KEY, isTrue } from './annotations.ts'
+import { unknownEnvoyFlags } from './envoy-arguments.ts'
+import type { InjectionSettings } from './injection-settings.ts'
+import { annotatedMetrics } from './pod-metrics.ts'
+import { isNamespaceAllowed, type PodOptions, sidecarServices, usesNamespaceLabel } from './pod-options.ts'
+import type { InjectablePod } from './pods.ts'
+import { SIDECAR_PORTS } from './sidecar-ports.ts'
+import { canDelayShutdown, drainSecondsOf } from './termination.ts'
+
+/** The parts of a Helm release that the warnings depend on. */
+export interface WarningContext {
+  readonly settings: InjectionSettings
+  /** The namespace of the Helm release. */
+  readonly releaseNamespace?: string
+  /** `connectInject.aclBindingRuleSelector`; undefined without ACLs. */
+  readonly bindingRuleSelector?: string | undefined
+}
+
+/** Returns the warnings for a pod that gets a sidecar. */
+export const injectedPodWarnings = (pod: InjectablePod, options: PodOptions, context: WarningContext): string[] => [
+  ...startupWarnings(pod, options, context),
+  ...portWarnings(pod, options),
+  ...annotationWarnings(pod.metadata.annotations),
+  ...inactiveAnnotationWarnings(pod, options, context.settings),
+  ...handlerWarnings(pod, options, context.settings),
+]
+
+function* startupWarnings({ metadata, spec }: InjectablePod, options: PodOptions, context: WarningContext) {
+  const { settings, bindingRuleSelector = '' } = context
+  const logsInByAccount = !options.isNamespaced || settings.nameMigration === 'prepare'
+  const isDefaultExcluded = /^\s*serviceaccount\.name\s*!=\s*"?default"?\s*(?:$|and\s)/.test(bindingRuleSelector)
+  if (logsInByAccount && isDefaultExcluded && (spec.serviceAccountName || 'default') === 'default') {
+    yield 'the ServiceAccount "default" may not log in, so the pod will not start: set serviceAccountName to an account named like the Service, or use global.enableConsulNamespaces'
+  }
+  for (const { name } of options.services) {
+    const isReserved = !options.isNamespaced && ['consul', 'mesh-gateway'].includes(foldCase(name))
+    if (isReserved || foldCase(name).endsWith('-sidecar-proxy'))
+      yield `the service name "${name}" is reserved, so the pod will not start: choose another name`
+  }
+  if (settings.openshift && options.transparentProxy && settings.redirectorPort === 0) {
+    yield "the init container needs root and NET_ADMIN, which OpenShift's default constraints forbid: set connectInject.cni.enabled"
+  }
+  for (const flag of unknownEnvoyFlags(new Annotations(metadata.annotations)))
+    yield `envoy-extra-args has the unknown flag ${flag}: if Envoy does not know it either, the pod will not start`
+}
+
+function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
+  const { metrics, upstreams, services, transparentProxy } = options
+  const bases = [SIDECAR_PORTS.public, SIDECAR_PORTS.admin, SIDECAR_PORTS.ready]
+  const indexes = [...sidecarServices(options).keys()]
+  const own = new Set([
+    ...indexes.flatMap((index) => bases.map((base) => base + index)),
+    ...(transparentProxy ? [SIDECAR_PORTS.outbound] : []),
+    ...[...options.exposedPaths, ...options.listeners].map(({ listenerPort }) => listenerPort),
+  ])
+  // Pods declare the sidecar's metrics port for PodMonitors, so only a service on that port is a conflict.
+  const metricsPorts = metrics.enabled ? indexes.map((index) => metrics.port + index) : []
+  const tcpPorts = spec.containers.flatMap(({ ports = [] }) => ports.filter(({ protocol }) => protocol !== 'UDP'))
+  const served = services.map(({ port }) => port)
+  const used = new Set([...tcpPorts.map(({ containerPort }) => containerPort), ...served])
+  for (const port of used) {
+    if (own.has(port) || (served.includes(port) && metricsPorts.includes(port)))
+      yield `port ${port} is the sidecar's, so the application cannot listen on it: use another port`
+  }
+  for (const [index, { shortName, port }] of upstreams.entries()) {
+    const isTaken = own.has(port) || metricsPorts.includes(port) || used.has(port)
+    if (isTaken || upstreams.slice(0, index).some((other) => other.port === port))
+      yield `port ${port} of the upstream "${shortName}" is already used in the pod: choose another port in connect-service-upstreams`
+  }
+}
+
+/** Warns about annotations that only have an effect together with another setting. */
+function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
+  const { transparentProxy, metrics } = options
+  const rules: readonly (readonly [prefix: string, isActive: boolean, reason: string])[] = [
+    ['transparent-proxy-', transparentProxy, 'transparent proxy is off'],
+    ['prometheus-scrape-', metrics.enabled, 'it requires enable-metrics'],
+    ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
+    ['service-metrics-', metrics.program !== undefined, 'it requires enable-metrics and enable-metrics-merging'],
+    ['sidecar-proxy-before-init-containers', settings.nativeSidecars, 'it requires Kubernetes 1.29'],
+    ['sidecar-proxy-lifecycle-shutdown-grace-period-seconds', !settings.nativeSidecars, SIDECAR_LIFECYCLE_NOTE],
+  ]
+  for (const [name, value] of new Annotations(pod.metadata.annotations).all()) {
+    const rule = rules.find(([prefix, isActive]) => !isActive && name.startsWith(prefix))
+    if (rule !== undefined && value !== '' && value !== 'false') yield noEffect(name, rule[2])
+  }
+}
+
+function* handlerWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
+  const seconds = drainSecondsOf(pod, settings)
+  for (const container of pod.spec.containers) {
+    const { name } = container
+    const isHeld = options.rewrittenHandlers.some((each) => each.container === name && each.field === 'preStop')
+    if (!isHeld && !canDelayShutdown(container, seconds))
+      yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod ends: run it with "sh -c", or keep serving for ${seconds} seconds`
+  }
+  const own = annotatedMetrics(pod)
+  if (own?.isTls && options.metrics.enabled)
+    yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape them'
+  else if (own?.isTls && options.transparentProxy && !options.excluded.inboundPorts.includes(own.port))
+    yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
+}
+
+/** Explains why a pod gets no sidecar although its annotation, its label or its namespace's label asks for one. */
+export function uninjectedPodWarnings(
+  { metadata, spec }: InjectablePod,
+  namespaceLabels: Readonly<Record<string, string>>,
+  { settings, releaseNamespace }: WarningContext,
+): readonly string[] {
+  const { namespace = '', annotations = {}, labels = {} } = metadata
+  const annotation = annotations[INJECT_KEY]?.trim()
+  const isRequested = annotation ? isTrue(annotation) : namespaceLabels[INJECT_KEY] === 'true'
+  const isChartPod = namespace === releaseNamespace && labels['app'] === 'consul'
+  const none = (reason: string) => [`the pod gets no sidecar, because ${reason}`]
+  if (!isRequested) {
+    if (!annotation && labels[INJECT_KEY] === 'true') return none(`"${INJECT_KEY}" must be an annotation, not a label`)
+    return annotation ? [] : annotationWarnings(annotations)
+  }
+  if (!isNamespaceAllowed(namespace, settings))
+    return none('its namespace is excluded: see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
+  if (isChartPod) return annotation ? none('the label "app: consul" marks the pods of the chart: change the label') : []
+  if (spec.hostNetwork)
+    return none(`it uses hostNetwork: turn that off, or set the annotation "${INJECT_KEY}" to "false"`)
+  if (!annotation && !usesNamespaceLabel(settings))
+    return none(`the namespace label "${INJECT_KEY}" requires connectInject.namespaceLabel`)
+  return []
+}

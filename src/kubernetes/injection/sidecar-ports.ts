@@ -1,0 +1,18 @@
+/**
+ * The ports that the sidecar uses inside a pod.
+ */
+
+/** Ports of a pod's first sidecar. In a multi-service pod, each further sidecar adds one to these port numbers. */
+export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
+
+/** The first listener port for each way in which the kubelet calls a container. The container's index is added. */
+export const FIRST_HANDLER_PORT = {
+  livenessProbe: 20_300,
+  readinessProbe: 20_400,
+  startupProbe: 20_500,
+  postStart: 20_800,
+  preStop: 20_900,
+} as const
+
+/** The listener port for the application's own Prometheus metrics. */
+export const APPLICATION_METRICS_PORT = 20_299

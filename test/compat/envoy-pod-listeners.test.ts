@@ -1,0 +1,169 @@
+/**
+ * An injected pod's probes, hooks and metrics through a real Envoy, and its calls while it terminates. The listeners
+ * and the sidecar's hook are the injector's, moved to free ports.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
+import { createServer as createTcpServer, type Server } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import { promisify } from 'node:util'
+import { systemClock, systemRandom } from '#base'
+import { createCertificateAuthority } from '#codec'
+import { freePorts } from '#local'
+import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
+import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { HANSE } from '../support/programs.ts'
+
+const LOOPBACK = '127.0.0.1'
+const bed = new TestBed()
+const servers: Server[] = []
+let datacenter: Awaited<ReturnType<TestBed['make']>>
+let agent = ''
+/** The requests that the application has received. */
+let received: IncomingMessage[] = []
+
+/** `/go?TARGET` redirects to TARGET, in which `HOST` is the request's host. */
+function application(asked: IncomingMessage, answer: ServerResponse): void {
+  received.push(asked)
+  const [path, ...query] = (asked.url ?? '').split('?')
+  const location = query.join('?').replace('HOST', asked.headers.host ?? '')
+  if (path === '/go' || path === '/loop') answer.writeHead(302, { location: location || '/loop' }).end()
+  else answer.writeHead(path === '/broken' ? 500 : 200).end(`page ${asked.url}`)
+}
+
+async function listening(server: Server, port: number): Promise<void> {
+  servers.push(server)
+  await once(server.listen(port, LOOPBACK), 'listening')
+}
+
+async function ask(port: number, path: string, options: object = {}): Promise<string> {
+  const [answer] = await once(request({ host: LOOPBACK, port, path, agent: false, ...options }).end(), 'response')
+  return `${answer.statusCode} ${answer.headers.location ?? ''}${await text(answer)}`.trim()
+}
+
+before(async () => {
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
+  datacenter.startServer()
+  await datacenter.ready()
+  agent = `${LOOPBACK}:${http}`
+})
+
+after(async () => {
+  for (const server of servers) server.close()
+  await bed.stop()
+})
+
+const REDIRECTS = ['/go?login', '/go?http://HOST/a/../go?/login', '/go?/broken', '/loop', '/go?https://example.com/']
+
+for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
+  describe(`${Name} Envoy`, () => {
+    let [app, tls, tcp, admin, inbound, upstream] = [0, 0, 0, 0, 0, 0]
+    let preStop: readonly string[] = []
+    /** The port of each listener, by its target. */
+    const ports = new Map<string, number>()
+    const at = (target: string) => ports.get(target) ?? 0
+
+    before(async () => {
+      const free = [...(await freePorts(18))]
+      ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
+      const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
+      await listening(createServer(application), app)
+      await listening(createHttpsServer({ cert: ca.certPem, key: ca.keyPem }, application), tls)
+      const httpHeaders = [{ name: 'X-Token', value: 'probe' }]
+      const containers = [
+        {
+          name: 'app',
+          livenessProbe: { httpGet: { path: 'health?full=1', port: app, httpHeaders } },
+          startupProbe: { httpGet: { path: '/go?https://HOST/secure', port: tls, scheme: 'HTTPS' } },
+          readinessProbe: { tcpSocket: { port: tcp }, periodSeconds: 1 },
+          lifecycle: { preStop: { httpGet: { path: '/drain', port: app } } },
+        },
+        ...REDIRECTS.map((path, index) => ({ name: `c${index}`, livenessProbe: { httpGet: { path, port: app } } })),
+      ]
+      const annotations = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': String(app) }
+      const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
+      for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
+      preStop = sidecar.preStop.map((word) => word.replace('/19000', `/${admin}`))
+      const proxy = { ...sidecar.proxy, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }
+      const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
+      await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
+      const words = ['connect', 'envoy', '-sidecar-for', Name, '-envoy-binary', binary, '-http-addr', agent]
+      const flags = ['--concurrency', '1', '--log-level', 'warning', '--drain-time-s', '0']
+      const envoy = bed.programs.start(Name, [HANSE, ...words, '-admin-bind', `${LOOPBACK}:${admin}`, '--', ...flags])
+      await eventually(
+        'Envoy serves the probe',
+        async () => {
+          assert.ok(envoy.running, envoy.output)
+          assert.match(await ask(at('/health?full=1'), '/health?full=1').catch(() => envoy.output), /^200 /)
+        },
+        { timeoutMs: 30_000 },
+      )
+    })
+
+    test("a probe reaches the application with the kubelet's host and headers, and nothing else does", async () => {
+      const port = at('/health?full=1')
+      received = []
+      const headers = { 'x-token': 'probe', 'x-original-url': '/admin' }
+      assert.equal(await ask(port, '/health?full=1', { headers }), '200 page /health?full=1')
+      for (const path of ['/health', '/health?full=1&action=reset', '/admin'])
+        assert.equal(await ask(port, path), '404')
+      assert.equal(await ask(port, '/health?full=1', { method: 'POST' }), '404')
+      assert.deepEqual(
+        received.map(({ headers: { connection: _, ...rest } }) => rest),
+        [{ host: `${LOOPBACK}:${app}`, 'x-token': 'probe' }],
+      )
+    })
+
+    test('Envoy follows redirects within the application, and returns only the final status', async () => {
+      const results = []
+      for (const target of [...REDIRECTS, '/go?https://HOST/secure']) {
+        received = []
+        results.push(`${await ask(at(target), target)} after ${received.length}: ${received.at(-1)?.url}`)
+      }
+      assert.deepEqual(results, [
+        ...['200 after 2: /login', '200 after 3: /login', '500 after 2: /broken', '508 after 10: /loop'],
+        ...['200 after 1: /go?https://example.com/', '200 after 2: /secure'],
+      ])
+      assert.equal(await ask(at('/go?login'), '/login'), '404')
+    })
+
+    test("a TCP probe follows the application's port, which receives no bytes", async () => {
+      const statusIs = (status: RegExp) =>
+        eventually(`the probe gives ${status}`, async () => assert.match(await ask(at('/ready'), '/ready'), status))
+      await statusIs(/^503/)
+      let bytes = 0
+      const server = createTcpServer((socket) =>
+        socket.on('error', () => {}).on('data', (data) => (bytes += data.length)),
+      )
+      await listening(server, tcp)
+      await statusIs(/^200/)
+      server.close()
+      await statusIs(/^503/)
+      assert.equal(bytes, 0)
+    })
+
+    test('a scraper gets the metrics and no other path', async () => {
+      assert.equal(await ask(at('/metrics'), '/metrics?name=up'), '200 page /metrics?name=up')
+      assert.equal(await ask(at('/metrics'), '/metrics/'), '200 page /metrics/')
+      assert.equal(await ask(at('/metrics'), '/metrics/../admin'), '404')
+    })
+
+    test("after Envoy's drain time, the delayed preStop hook and calls in both directions still work", async () => {
+      const calls = async () => assert.equal(await ask(upstream, '/call'), '200 page /call')
+      await eventually('the service calls itself', calls)
+      const [shell = '', ...args] = preStop
+      assert.match((await promisify(execFile)(shell, args)).stdout, /^HTTP\/1.1 200/)
+      const startMs = performance.now()
+      assert.equal(await ask(at('/drain'), '/drain'), '200 page /drain')
+      assert.ok(performance.now() - startMs > 900)
+      await calls()
+    })
+  })
+}
