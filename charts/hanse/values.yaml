@@ -16,6 +16,9 @@ global:
   # Make the Kubernetes namespace part of each service's name. To enable it where injected pods already run, follow the migration in
   # docs/kubernetes/namespaces.md.
   enableConsulNamespaces: false
+  openshift:
+    # Let OpenShift assign the users of the chart's pods, and take the users of injected containers from each namespace's UID range.
+    enabled: false
   # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to "hanse:<appVersion>". The exact value
   # "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values" carries it over from earlier charts.
   image: ""
@@ -192,6 +195,8 @@ controller:
   enabled: true
   # Number of controller pods. One is the leader, and all serve the webhooks. Use 2 in production.
   replicas: 1
+  # Port of the admission webhooks on the controller's pods. The firewall of a private GKE cluster admits the API server on 10250.
+  webhookPort: 9443
   # Log level of the controller. Defaults to global.logLevel.
   logLevel: ""
   # Resource requests and limits of each pod.
@@ -271,6 +276,9 @@ connectInject:
   enabled: false
   # Inject all pods, unless the annotation opts them out.
   default: false
+  # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
+  # global.enableConsulNamespaces.
+  namespaceLabel: false
   # Ignored, and accepted for compatibility with Consul's chart. Use controller.replicas.
   replicas: 1
   # Namespaces in which pods may be injected. "*" allows all.
@@ -299,7 +307,7 @@ connectInject:
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.
     defaultEnabled: true
-    # Rewrite HTTP and gRPC probes, so that the kubelet does not need mTLS.
+    # Rewrite probes and httpGet hooks, so that the kubelet does not need mTLS.
     defaultOverwriteProbes: true
     # Also redirect IPv6 traffic. If false, inbound and outbound IPv6 traffic bypasses mTLS and intentions.
     defaultRedirectIPv6: true
@@ -318,9 +326,12 @@ connectInject:
       limits:
         memory: 200Mi
   # Seconds that application containers keep running after pod termination starts, so that callers can stop sending requests. Requires
-  # Kubernetes 1.30. Does not apply to containers that have their own preStop hook.
+  # Kubernetes 1.30. The injector adds these seconds to the pod's grace period.
   drainSeconds: 2
   sidecarProxy:
+    # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with
+    # global.enableConsulNamespaces. A pod annotation can override it.
+    beforeInitContainers: false
     # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
     # Resource requests and limits of the sidecar. Pod annotations can override them.

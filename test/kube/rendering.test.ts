@@ -176,6 +176,36 @@ test('pods of namespaces that cannot join the mesh are not sent to the webhook',
   assert.deepEqual(await selected({ k8sAllowNamespaces: [] }), [[], [], []])
 })
 
+test('the namespace label selects webhooks of its own, and only if a value enables it', async () => {
+  assert.doesNotMatch(JSON.stringify(await podWebhooks({})), /"key":"consul.hashicorp.com\/connect-inject"/)
+  const described = (await podWebhooks({ namespaceLabel: true })).map((webhook) => {
+    const text = JSON.stringify(webhook)
+    const label = /"key":"consul.hashicorp.com\/connect-inject","operator":"(\w+)"/.exec(text)?.[1]
+    return `${label} ${/asks-for-it|does-not-opt-out/.exec(text)} ${text.includes('"key":"app"')}`
+  })
+  assert.deepEqual(described, [
+    ...['NotIn asks-for-it false', 'NotIn asks-for-it true', 'undefined null false'],
+    ...['In does-not-opt-out false', 'In does-not-opt-out true'],
+  ])
+})
+
+test("on OpenShift the chart's pods name no user or group, and the webhook's port can be changed", async () => {
+  const enabled = { enabled: true }
+  const values = {
+    connectInject: { enabled: true, apiGateway: enabled },
+    meshGateway: enabled,
+    ingressGateways: enabled,
+  }
+  const fixed = /(runAsUser|runAsGroup|fsGroup)\\*"?: ?\d/
+  assert.match(JSON.stringify(await render(values)), fixed)
+  const text = JSON.stringify(
+    await render({ ...values, global: { openshift: enabled }, controller: { webhookPort: 10_250 } }),
+  )
+  assert.doesNotMatch(text, fixed)
+  assert.match(text, /-webhook-port=10250.*"containerPort":10250/)
+  await assert.rejects(render({ controller: { webhookPort: 443 } }), /webhookPort is 443/)
+})
+
 test("with injection by default, pods that opt out and unannotated pods in the release's namespace skip the webhook", async () => {
   const [others, own] = await podWebhooks({ default: true })
   assert.equal(others?.matchConditions?.at(-1)?.name, 'does-not-opt-out')

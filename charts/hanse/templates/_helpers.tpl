@@ -107,9 +107,11 @@ The Hanse image. The default replaces a Consul image from values written for Con
 {{/* Pod and container security contexts that satisfy the "restricted" Pod Security Standard. */}}
 {{- define "hanse.podSecurity" -}}
 runAsNonRoot: true
+{{- if not .Values.global.openshift.enabled }}
 runAsUser: 1000
 runAsGroup: 1000
 fsGroup: 1000
+{{- end }}
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile:
   type: RuntimeDefault
@@ -190,6 +192,8 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces
       "qualifiedNames" (eq (include "hanse.qualifiedNames" .) "true") "nameMigration" (default "" $inject.consulNamespaces.migration)
       "transparentProxy" $inject.transparentProxy.defaultEnabled "overwriteProbes" $inject.transparentProxy.defaultOverwriteProbes
+      "namespaceLabel" $inject.namespaceLabel "sidecarFirst" $inject.sidecarProxy.beforeInitContainers
+      "openshift" .Values.global.openshift.enabled
       "redirectIPv6" $inject.transparentProxy.defaultRedirectIPv6
       "redirectorPort" (ternary (int $inject.cni.port) 0 $inject.cni.enabled)
       "nativeSidecars" (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version)

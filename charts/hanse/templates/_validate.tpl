@@ -141,9 +141,9 @@ defaults from the previously installed chart.
 */}}
 {{- define "hanse.newValues" -}}
 {
-  "global": {"enableConsulNamespaces": false, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"}},
+  "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"}},
   "server": {"exposeService": {"nodePort": {}}}, "ui": {"service": {"enabled": true, "nodePort": {}}},
-  "meshGateway": {"proxy": "Envoy"},
+  "meshGateway": {"proxy": "Envoy"}, "controller": {"webhookPort": 9443},
   "ingressGateways": {
     "defaults": {
       "replicas": 2, "service": {"type": "ClusterIP", "ports": [{"port": 8080}, {"port": 8443}]}, "serviceAccount": {},
@@ -159,10 +159,10 @@ defaults from the previously installed chart.
     "gateways": [{"name": "terminating-gateway"}]
   },
   "connectInject": {
-    "drainSeconds": 2,
+    "drainSeconds": 2, "namespaceLabel": false,
     "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
     "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
-    "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
+    "sidecarProxy": {"beforeInitContainers": false, "concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},
@@ -250,6 +250,8 @@ server.extraConfig if it is set only there. Every template calls this first.
 {{- end -}}
 {{- if and (eq $gateway.wanAddress.source "Static") (not $gateway.wanAddress.static) -}}{{- $errors = append $errors "meshGateway.wanAddress.source \"Static\" requires meshGateway.wanAddress.static" -}}{{- end -}}
 {{- if not (has $gateway.wanAddress.source (list "Service" "NodeIP" "NodeName" "Static")) -}}{{- $errors = append $errors (printf "meshGateway.wanAddress.source is %q: it must be Service, NodeIP, NodeName or Static" $gateway.wanAddress.source) -}}{{- end -}}
+{{- $webhookPort := int .Values.controller.webhookPort -}}
+{{- if or (lt $webhookPort 1024) (gt $webhookPort 65535) -}}{{- $errors = append $errors (printf "controller.webhookPort is %d: it must be from 1024 to 65535, because the controller does not run as root" $webhookPort) -}}{{- end -}}
 {{- $replicas := int .Values.server.replicas -}}
 {{- if or (lt $replicas 1) (gt $replicas 7) (and (gt $replicas 1) (eq (mod $replicas 2) 0)) -}}{{- $errors = append $errors (printf "server.replicas is %d: it must be 1, 3, 5 or 7, because the servers need a majority for quorum" $replicas) -}}{{- end -}}
 {{- /* bootstrap_expect applies only to empty data directories, so it is harmless if the servers already form a cluster or share an external etcd. */ -}}

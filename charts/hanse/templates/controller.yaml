@@ -145,13 +145,13 @@ spec:
             - controller
             - -config-file=/hanse/config/controller.json
             - -identity=$(POD_NAME)
-            - -webhook-port=9443
+            - -webhook-port={{ int .Values.controller.webhookPort }}
             - -log-level={{ .Values.controller.logLevel | default $global.logLevel }}
           volumeMounts:
             - { name: config, mountPath: /hanse/config }
             - { name: tmp, mountPath: /tmp }
           ports:
-            - { name: webhook, containerPort: 9443 }
+            - { name: webhook, containerPort: {{ int .Values.controller.webhookPort }} }
           # The controller listens only after it has loaded its certificate from the Kubernetes API.
           startupProbe:
             httpGet: { path: /livez, port: webhook, scheme: HTTPS }

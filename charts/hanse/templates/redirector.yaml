@@ -25,6 +25,12 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get]
+  {{- if .Values.global.openshift.enabled }}
+  - apiGroups: [security.openshift.io]
+    resources: [securitycontextconstraints]
+    resourceNames: [privileged]
+    verbs: [use]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
