@@ -61,6 +61,7 @@ const vector: { queries: Query[] } = JSON.parse(
 /** Skipped questions, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   ...[0, 1, 2].map((n): [number, string] => [n, 'a client without permissions: this test runs without ACLs']),
+  ...[100, 101].map((n): [number, string] => [n, 'Hanse answers namespaced names: shown by namespaces.test.ts']),
 ])
 /** Plain UDP: Hanse returns as many records as fit, whereas Consul omits one that would have fitted. */
 const MORE_THAN_RECORDED = new Set([114, 121])

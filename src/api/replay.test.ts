@@ -55,6 +55,7 @@ const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   [194, 'anonymous permissions in a transaction: shown by txn.test.ts'],
   [173, 'anonymous access to sessions: shown by session.test.ts'],
   [773, 'a catalog that later parts of the recording filled'],
+  [772, 'Hanse accepts ?ns= in service lookups: shown by namespaces.test.ts'],
   [692, 'coordinates of a real pool'],
 ])
 

@@ -3,29 +3,39 @@
  * (`foreign`). The functions are pure.
  */
 import { bytesToIp } from '#base'
+import { DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
+
+/** The lookups that name a datacenter. */
+interface InDatacenter {
+  readonly datacenter: string
+  readonly domain: string
+  /** A reading of the same name with a namespace, which applies if no datacenter has the name `datacenter`. */
+  readonly otherwise?: DatacenterLookup
+}
+
+type DatacenterLookup = InDatacenter &
+  (
+    | { readonly kind: 'node'; readonly node: string }
+    | {
+        readonly kind: 'service'
+        readonly service: string
+        readonly tag: string
+        /** Selects the service's own instances, its mesh-capable instances, or its ingress gateways. */
+        readonly of: 'service' | 'connect' | 'ingress'
+      }
+    /** The virtual IP of a service, of one of its named ports or of one of its pods. */
+    | {
+        readonly kind: 'virtual'
+        readonly service: string
+        /** A port name or else a pod's host name; empty for the service as a whole. */
+        readonly part: string
+      }
+    /** A prepared query, by name or ID. */
+    | { readonly kind: 'query'; readonly query: string }
+  )
 
 export type Lookup =
-  | { readonly kind: 'node'; readonly node: string; readonly datacenter: string; readonly domain: string }
-  | {
-      readonly kind: 'service'
-      readonly service: string
-      readonly tag: string
-      /** Selects the service's own instances, its mesh-capable instances, or its ingress gateways. */
-      readonly of: 'service' | 'connect' | 'ingress'
-      readonly datacenter: string
-      readonly domain: string
-    }
-  /** The virtual IP of a service or of one of its named ports. */
-  | {
-      readonly kind: 'virtual'
-      readonly service: string
-      /** The port name; empty for the service as a whole. */
-      readonly port: string
-      readonly datacenter: string
-      readonly domain: string
-    }
-  /** A prepared query, by name or ID. */
-  | { readonly kind: 'query'; readonly query: string; readonly datacenter: string; readonly domain: string }
+  | DatacenterLookup
   | { readonly kind: 'address'; readonly address: string; readonly domain: string }
   | { readonly kind: 'reverse'; readonly address: string; readonly domain: string }
   /** A name in our zone that matches no lookup form. */
@@ -59,14 +69,54 @@ function endsWith(labels: readonly string[], suffix: readonly string[]): boolean
   return offset >= 0 && suffix.every((label, index) => labels[offset + index] === label)
 }
 
+/** A name that can be read both with and without a namespace is first read without one. */
 function inZone(parts: readonly string[], domain: string, zone: Zone): Lookup {
-  const nothing: Lookup = { kind: 'nothing', domain }
+  const plain = withoutNamespace(parts, domain, zone)
+  const namespaced = withLabels(parts, domain, zone) ?? withBareNamespace(parts, domain, zone)
+  if (plain === undefined) return namespaced ?? { kind: 'nothing', domain }
+  const isAmbiguous = namespaced !== undefined && 'datacenter' in plain && plain.datacenter !== zone.datacenter
+  return isAmbiguous ? { ...plain, otherwise: namespaced } : plain
+}
+
+function withoutNamespace(parts: readonly string[], domain: string, zone: Zone): Lookup | undefined {
   const { rest, datacenter } = explicitDatacenter(parts)
   const split = splitKind(rest)
-  if (split === undefined) return nothing
-  if (datacenter !== undefined && split.datacenter !== undefined) return nothing
-  const where = datacenter ?? split.datacenter ?? zone.datacenter
-  return ofKind(split.kind, split.name, where, domain) ?? nothing
+  if (split === undefined || (datacenter !== undefined && split.datacenter !== undefined)) return undefined
+  return ofKind(split.kind, split.name, datacenter ?? split.datacenter ?? zone.datacenter, domain)
+}
+
+/** Parses `….<kind>[.<namespace>.ns][.<partition>.ap][.<datacenter>.dc]`. The only partition is `default`. */
+function withLabels(parts: readonly string[], domain: string, zone: Zone): DatacenterLookup | undefined {
+  let rest = parts
+  const take = (label: string) => {
+    const value = rest.at(-1) === label ? rest.at(-2) : undefined
+    if (value !== undefined) rest = rest.slice(0, -2)
+    return value
+  }
+  const [datacenter = zone.datacenter, partition, namespace] = [take('dc'), take('ap'), take('ns')]
+  if ((partition ?? namespace) === undefined || (partition ?? 'default') !== 'default') return undefined
+  const split = splitKind(rest)
+  if (split === undefined || split.datacenter !== undefined) return undefined
+  const lookup = ofKind(split.kind, split.name, datacenter, domain)
+  // A node has a partition, but no namespace.
+  return lookup?.kind === 'node' && namespace === undefined ? lookup : inNamespace(lookup, namespace)
+}
+
+/** Parses `….<kind>.<namespace>.<datacenter>` and `….virtual.<namespace>`. */
+function withBareNamespace(parts: readonly string[], domain: string, zone: Zone): DatacenterLookup | undefined {
+  const [namespace, datacenter] = parts.slice(-2)
+  if (namespace === 'virtual')
+    return inNamespace(ofKind('virtual', parts.slice(0, -2), zone.datacenter, domain), parts.at(-1))
+  const kind = kindName(parts.at(-3))
+  const isLabel = datacenter === 'dc' || datacenter === 'ap' || datacenter === 'peer'
+  if (kind === undefined || datacenter === undefined || isLabel) return undefined
+  return inNamespace(ofKind(kind, parts.slice(0, -3), datacenter, domain), namespace)
+}
+
+/** Qualifies the service of a lookup. Other lookups have no namespace. */
+function inNamespace(lookup: Lookup | undefined, namespace = DEFAULT_NAMESPACE): DatacenterLookup | undefined {
+  if ((lookup?.kind !== 'service' && lookup?.kind !== 'virtual') || !isNamespaceName(namespace)) return undefined
+  return { ...lookup, service: qualifiedName(namespace, lookup.service) }
 }
 
 /** Splits off a datacenter that is given in the form `….<dc>.dc`. */
@@ -107,7 +157,7 @@ function ofKind(kind: KindName, name: readonly string[], datacenter: string, dom
     case 'ingress':
       return { kind: 'service', service: name.at(-1) ?? '', tag: '', of: kind, datacenter, domain }
     case 'virtual':
-      return { kind: 'virtual', service: name.at(-1) ?? '', port: name.at(-2) ?? '', datacenter, domain }
+      return { kind: 'virtual', service: name.at(-1) ?? '', part: name.at(-2) ?? '', datacenter, domain }
     case 'addr':
       return addressLookup(name, domain)
     case 'query':

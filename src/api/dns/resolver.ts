@@ -10,6 +10,7 @@ import { type Clock, codeOf, type ErrorCode, ipToBytes, type Logger, messageOf, 
 import type { Validity } from '#cache'
 import {
   type CheckServiceNode,
+  DatacentersRequest,
   DCSpecificRequest,
   type Node,
   NodeSpecificRequest,
@@ -28,7 +29,6 @@ import {
   preparedQuery,
   type ReadOperation,
 } from '#endpoints'
-import { servicePortName, upstreamId } from '#mesh'
 import type { netError } from '#net'
 import { instanceWithWanAddress, nodeWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
 import type { DnsQueryContext } from './host-names.ts'
@@ -55,6 +55,7 @@ import {
 } from './resolution.ts'
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
+import { virtualIpOf } from './virtual-ip.ts'
 
 /** Timeout for a lookup in another datacenter. DNS clients give up after 5 s. */
 const REMOTE_TIMEOUT_MS = 4000
@@ -84,12 +85,6 @@ const NXDOMAIN_ERROR_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof netEr
   'REMOTE_NOT_FOUND',
 ])
 
-/** ACL denials, which are reported to the client as if the service did not exist. */
-const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
-  'PERMISSION_DENIED',
-  'REMOTE_REFUSED',
-])
-
 type Reading<R> = { readonly reply: R; readonly source: Validity | undefined }
 
 export class Resolver {
@@ -113,12 +108,38 @@ export class Resolver {
     lookup: Exclude<Lookup, { kind: 'foreign' }>,
     queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
+    if ('otherwise' in lookup) return this.#eitherReading(question, lookup, queryContext)
     try {
       const found = this.#resolve(question, lookup, queryContext)
       return found instanceof Promise ? found.catch((thrown) => this.#failure(thrown, lookup.domain)) : found
     } catch (thrown) {
       return this.#failure(thrown, lookup.domain)
     }
+  }
+
+  /**
+   * Resolves a name in which a label can be a datacenter or a namespace. A datacenter wins even if it lacks the service,
+   * so that nobody can take over its names by creating a namespace. The result is not cached, because datacenters come
+   * and go without a change to the tables.
+   */
+  async #eitherReading(
+    question: Question,
+    { otherwise, ...plain }: Extract<Lookup, { datacenter: string }>,
+    queryContext: DnsQueryContext,
+  ): Promise<Resolution> {
+    let found = await this.resolve(question, plain, queryContext)
+    if (found.units.length === 0 && otherwise !== undefined) {
+      try {
+        const known = await this.#options.endpoints.call(catalog.listDatacenters, DatacentersRequest.of(), {
+          internal: true,
+        })
+        if (!known?.some((name) => name.toLowerCase() === plain.datacenter))
+          found = await this.resolve(question, otherwise, queryContext)
+      } catch (thrown) {
+        return this.#failure(thrown, plain.domain)
+      }
+    }
+    return { ...found, sources: undefined }
   }
 
   #resolve(
@@ -301,20 +322,12 @@ export class Resolver {
    */
   async #virtual(
     type: number,
-    { service, port, datacenter, domain }: Extract<Lookup, { kind: 'virtual' }>,
-    queryContext: DnsQueryContext,
+    lookup: Extract<Lookup, { kind: 'virtual' }>,
+    { token, signal: ended }: DnsQueryContext,
   ): Promise<Resolution> {
-    if (type !== TYPE.AAAA && !answersType(type, TYPE.A)) return resolution({ authority: [this.#soa(domain)] })
-    const { endpoints } = this.#options
-    // Use the virtual IP that this datacenter allocated, wherever the service runs, because only that address is valid
-    // here.
-    const ServiceName = upstreamId(servicePortName(service, port), datacenter, endpoints.datacenter)
-    const args = ServiceSpecificRequest.of({ ServiceName, Token: queryContext.token })
-    const address = await this.#withTimeout(queryContext.signal, (signal) =>
-      endpoints.call(catalog.virtualIpForService, args, { signal }).catch((error: unknown) => {
-        if (ACL_DENIAL_CODES.has(codeOf(error) ?? '')) return ''
-        throw error
-      }),
+    if (type !== TYPE.AAAA && !answersType(type, TYPE.A)) return resolution({ authority: [this.#soa(lookup.domain)] })
+    const address = await this.#withTimeout(ended, (signal) =>
+      virtualIpOf(this.#options.endpoints, lookup, { token, signal }),
     )
     const units = address === '' ? [] : [answerGroupOf(addressRecord(undefined, address, 0))]
     return resolution({ units, sources: undefined })

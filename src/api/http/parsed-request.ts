@@ -16,7 +16,8 @@ export function rejectEnterpriseParams(route: Route, query: URLSearchParams, exc
   if (route.rejectsParams === 'nothing') return
   for (const { parameter, header, asRead: lowerCaseHeader, feature } of ENTERPRISE_PARAMETERS) {
     if (route.rejectsParams === 'partition' && parameter === 'ns') continue
-    if (query.size > 0 && query.get(parameter)) {
+    const isRead = route.readsNamespace && parameter === 'ns'
+    if (!isRead && query.size > 0 && query.get(parameter)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'query parameter', name: parameter, feature })
     }
     if (exchange.header(lowerCaseHeader)) {

@@ -49,6 +49,10 @@ export interface Route {
   readonly methods: Readonly<Record<string, Handler>>
   /** Which of the `ns` and `partition` parameters to reject, matching Consul for this endpoint; both by default. */
   readonly rejectsParams?: 'namespace and partition' | 'partition' | 'nothing'
+  /**
+   * Whether the handler reads `?ns=`. The header is still rejected, because a read plan depends only on the URL.
+   */
+  readonly readsNamespace?: true
 }
 
 export const call = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })

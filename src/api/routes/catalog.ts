@@ -34,7 +34,7 @@ import {
   translatesWanAddresses,
 } from '../wan-addresses.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
-import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
+import { nameOf, type ReadTarget, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
 
 const CATALOG = { metaOnError: true, showsConsistency: true }
 const tagLists = map(list(string))
@@ -47,8 +47,8 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/datacenters', methods: { GET: datacentersHandler(context) }, rejectsParams: 'nothing' },
     { pattern: '/v1/catalog/nodes', methods: { GET: nodesHandler(context) }, rejectsParams: 'partition' },
     { pattern: '/v1/catalog/services', methods: { GET: servicesHandler(context) } },
-    { pattern: '/v1/catalog/service/', methods: { GET: serviceHandler(context, false) } },
-    { pattern: '/v1/catalog/connect/', methods: { GET: serviceHandler(context, true) } },
+    { pattern: '/v1/catalog/service/', methods: { GET: serviceHandler(context, false) }, readsNamespace: true },
+    { pattern: '/v1/catalog/connect/', methods: { GET: serviceHandler(context, true) }, readsNamespace: true },
     { pattern: '/v1/catalog/node/', methods: { GET: nodeHandler(context) } },
     { pattern: '/v1/catalog/node-services/', methods: { GET: nodeServicesHandler(context) } },
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
@@ -62,7 +62,7 @@ export function serviceArgs(context: RouteContext, request: PlanRequest, target:
   const tags = query.getAll('tag')
   return ServiceSpecificRequest.of({
     ...target,
-    ServiceName: nameOf(request, 'Missing service name'),
+    ServiceName: serviceNameOf(request),
     ServiceTags: tags.length === 0 ? null : tags,
     TagFilter: tags.length > 0,
     NodeMetaFilters: nodeMetaOf(query),

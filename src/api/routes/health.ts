@@ -16,18 +16,26 @@ import { parseBool } from '../http/request.ts'
 import type { Handler, PlanRequest, Route } from '../http/route.ts'
 import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
 import { serviceArgs, withTags } from './catalog.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { nameOf, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
 
 const HEALTH = { showsConsistency: true }
 
 export function healthRoutes(context: RouteContext): Route[] {
   return [
     { pattern: '/v1/health/node/', methods: { GET: nodeHandler(context) } },
-    { pattern: '/v1/health/checks/', methods: { GET: checksHandler(context) } },
+    { pattern: '/v1/health/checks/', methods: { GET: checksHandler(context) }, readsNamespace: true },
     { pattern: '/v1/health/state/', methods: { GET: stateHandler(context) } },
-    { pattern: '/v1/health/service/', methods: { GET: instancesHandler(context, {}) } },
-    { pattern: '/v1/health/connect/', methods: { GET: instancesHandler(context, { Connect: true }) } },
-    { pattern: '/v1/health/ingress/', methods: { GET: instancesHandler(context, { Ingress: true }) } },
+    { pattern: '/v1/health/service/', methods: { GET: instancesHandler(context, {}) }, readsNamespace: true },
+    {
+      pattern: '/v1/health/connect/',
+      methods: { GET: instancesHandler(context, { Connect: true }) },
+      readsNamespace: true,
+    },
+    {
+      pattern: '/v1/health/ingress/',
+      methods: { GET: instancesHandler(context, { Ingress: true }) },
+      readsNamespace: true,
+    },
   ]
 }
 
@@ -58,7 +66,7 @@ function checksHandler(context: RouteContext): Handler {
     args: (request, target) =>
       ServiceSpecificRequest.of({
         ...target,
-        ServiceName: nameOf(request, 'Missing service name'),
+        ServiceName: serviceNameOf(request),
         NodeMetaFilters: nodeMetaOf(request.query),
         PeerName: request.query.get('peer') ?? '',
         Source: sourceOf(request.query, target.Datacenter, context.agentNode),

@@ -4,6 +4,7 @@
 import type { Clock, Random } from '#base'
 import type { QueryMeta, QueryOptions } from '#codec'
 import type { ReadOperation } from '#endpoints'
+import { isNamespaceName, qualifiedName } from '#mesh'
 import { apiError } from '../errors.ts'
 import { type ReadOptions, readOptions } from '../http/read-options.ts'
 import { type PlanContext, type ReadHeaderOptions, type ReadResponseContent, readPlan } from '../http/read-plan.ts'
@@ -55,4 +56,12 @@ export function readRoute<A, R>(context: RouteContext, options: ReadRouteOptions
 export function nameOf(request: { readonly rest: string }, missing: string): string {
   if (request.rest === '') throw apiError('BAD_PARAMETER', { text: missing })
   return request.rest
+}
+
+/** Returns the service name after the route's prefix, qualified with `?ns=`. @throws HanseError BAD_PARAMETER */
+export function serviceNameOf(request: PlanRequest): string {
+  const namespace = request.query.get('ns') ?? ''
+  if (namespace !== '' && !isNamespaceName(namespace))
+    throw apiError('BAD_PARAMETER', { text: 'Invalid value for ?ns: it must be the name of one namespace' })
+  return qualifiedName(namespace.toLowerCase(), nameOf(request, 'Missing service name'))
 }

@@ -1,0 +1,37 @@
+/**
+ * Finds the address of a `.virtual` name.
+ */
+import type { aclError } from '#acl'
+import { codeOf, type ErrorCode } from '#base'
+import { ServiceSpecificRequest } from '#codec'
+import { catalog, type Endpoints, type endpointError } from '#endpoints'
+import { serviceHostName, servicePortName, upstreamId } from '#mesh'
+import type { Lookup } from './lookup.ts'
+
+/** ACL denials, which are reported to the client as if the service did not exist. */
+const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
+  'PERMISSION_DENIED',
+  'REMOTE_REFUSED',
+])
+
+/**
+ * Returns the virtual IP of a service, named port or pod, or an empty string. A port name wins over a host name.
+ *
+ * The address is the one that this datacenter allocated, wherever the service runs, because only that one is valid here.
+ */
+export async function virtualIpOf(
+  endpoints: Endpoints,
+  { service, part, datacenter }: Extract<Lookup, { kind: 'virtual' }>,
+  { token, signal }: { readonly token: string; readonly signal: AbortSignal },
+): Promise<string> {
+  const addressOf = (name: string) => {
+    const ServiceName = upstreamId(name, datacenter, endpoints.datacenter)
+    const args = ServiceSpecificRequest.of({ ServiceName, Token: token })
+    return endpoints.call(catalog.virtualIpForService, args, { signal }).catch((error: unknown) => {
+      if (ACL_DENIAL_CODES.has(codeOf(error) ?? '')) return ''
+      throw error
+    })
+  }
+  const address = await addressOf(servicePortName(service, part))
+  return address === '' && part !== '' ? addressOf(serviceHostName(service, part)) : address
+}
