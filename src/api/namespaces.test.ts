@@ -108,11 +108,11 @@ test('a cached namespaced answer is invalidated, also for worker threads, and an
   for (let times = 0; times <= ADMISSION_THRESHOLD; times++)
     await expectAnswers({ 'later.service.prod.ns': 'NXDOMAIN', 'api.service.ingress.ns': '10.0.0.4' })
   const shared = responder.share(query('later.service.prod.ns'))
-  const isStale = () => shared?.entry.sources.some(({ invalidated }) => invalidated)
-  assert.equal(isStale(), false)
+  assert.ok(shared)
+  const invalidated = new Promise<void>((resolve) => shared.onInvalidated(resolve))
   assert.equal(responder.share(query('api.service.ingress.ns')), undefined)
   await register('dc1', 'prod_later', 5)
-  assert.equal(isStale(), true)
+  await invalidated
   assert.equal(await ask('later.service.prod.ns'), '10.0.0.5')
 })
 
