@@ -184,6 +184,28 @@ export const kubernetesError = errorTable({
     hint: () =>
       "rename the pod's service. With ACLs, you can instead run the pod with a ServiceAccount of the same name as the service, provided that the ServiceAccount matches connectInject.aclBindingRuleSelector",
   },
+  POD_NAME_DENIED: {
+    status: 403,
+    message: ({ reason }: { reason: string; remedy: string }) => `The pod is not registered: ${reason}`,
+    hint: ({ remedy }: { reason: string; remedy: string }) => remedy,
+  },
+  POD_SERVICES_LEFT_OUT: {
+    status: 422,
+    message: ({ names, reason }: { names: string; reason: string }) =>
+      `The pod receives no traffic through the mesh for some of its Services, because ${reason}: ${names}`,
+    hint: () => 'give the Services that the mesh does not need the label consul.hashicorp.com/service-ignore: "true"',
+  },
+  SERVICE_LIMIT: {
+    status: 422,
+    message: ({ reason }: { reason: string }) => `The Service exceeds a limit of the mesh: ${reason}`,
+    hint: () => 'split it into several Services',
+  },
+  SERVICE_NAME_CLASH: {
+    status: 409,
+    message: ({ name, namespaces }: { name: string; namespaces: string }) =>
+      `The service name "${name}" is also used in namespace ${namespaces}. The ClusterIP leads only to this namespace, but the certificate, intentions, config entries and .consul names are shared`,
+    hint: () => 'rename one of the services, or migrate to global.enableConsulNamespaces',
+  },
   ACL_NAME_TAKEN: {
     status: 409,
     message: ({ kind, names }: { kind: string; names: readonly string[] }) =>

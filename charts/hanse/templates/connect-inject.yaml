@@ -15,6 +15,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, services, namespaces]
     verbs: [list, watch]
+  # EndpointSlices show which Services have endpoints outside the mesh, and the pods of Services without a selector.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
   # The webhook reads a pod's namespace directly, because the namespace may have been labeled a moment ago.
   - apiGroups: [""]
     resources: [namespaces]

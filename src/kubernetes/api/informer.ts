@@ -1,7 +1,11 @@
 /**
  * Informer: a local cache of one resource's objects, kept current by list and watch. It relists (resyncs) when the
  * watch's resource version has expired.
+ *
+ * With `trim`, the cache holds only the trimmed objects, and an update that changes none of their fields is not
+ * reported.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, untilAborted } from '#base'
 import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
 import { awaitWithoutStuckTimer } from './progress.ts'
@@ -15,6 +19,8 @@ export interface InformerOptions<T> extends ListOptions<T> {
   readonly namespace?: string
   /** Called after every change, and after the initial list. */
   readonly onChange: () => void
+  /** Called before `onChange` for each object that was added (no `before`), changed, or deleted (no `now`). */
+  readonly onObject?: (now: T | undefined, before: T | undefined) => void
 }
 
 export interface InformerDependencies {
@@ -30,7 +36,7 @@ export class Informer<T extends KubeObject> {
   readonly #dependencies: InformerDependencies
   readonly #listed = Promise.withResolvers<void>()
   readonly #ready: Promise<void>
-  #objects = new Map<string, T>()
+  readonly #objects = new Map<string, T>()
 
   constructor(options: InformerOptions<T>, dependencies: InformerDependencies) {
     this.#options = options
@@ -96,16 +102,28 @@ export class Informer<T extends KubeObject> {
   async #list(): Promise<string> {
     const { resource, namespace } = this.#options
     const { metadata, items } = await this.#dependencies.api.list<T>(resource, namespace, this.#options)
-    this.#objects = new Map(items.map((object) => [keyOf(object), object]))
+    const listed = new Set(items.map(keyOf))
+    for (const key of this.#objects.keys()) if (!listed.has(key)) this.#store(key, undefined)
+    for (const object of items) this.#store(keyOf(object), object)
     this.#listed.resolve()
     this.#options.onChange()
     return metadata.resourceVersion
   }
 
   #applyEvent(isDeleted: boolean, object: T): void {
-    if (!isDeleted && this.#options.filter?.(object) !== false) this.#objects.set(keyOf(object), object)
-    else if (!this.#objects.delete(keyOf(object))) return
-    this.#options.onChange()
+    const { filter, trim, onChange } = this.#options
+    const isKept = !isDeleted && filter?.(object) !== false
+    if (this.#store(keyOf(object), isKept ? (trim?.(object) ?? object) : undefined)) onChange()
+  }
+
+  /** @returns whether the cache changed */
+  #store(key: string, now: T | undefined): boolean {
+    const before = this.#objects.get(key)
+    if (now === before || (this.#options.trim && isDeepStrictEqual(now, before))) return false
+    if (now === undefined) this.#objects.delete(key)
+    else this.#objects.set(key, now)
+    this.#options.onObject?.(now, before)
+    return true
   }
 }
 

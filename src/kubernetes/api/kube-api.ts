@@ -78,6 +78,8 @@ export interface ListQuery {
 export interface ListOptions<T> extends ListQuery {
   /** Client-side filter, applied page by page so that unwanted objects are not held in memory. */
   readonly filter?: (object: T) => boolean
+  /** Reduces an object to the fields that the caller reads. Applied page by page, after `filter`. */
+  readonly trim?: (object: T) => T
   readonly pageSize?: number
 }
 
@@ -136,7 +138,7 @@ export class KubeApi {
   async list<T extends KubeObject>(
     resource: Resource,
     namespace?: string,
-    { labelSelector, fieldSelector, filter = () => true, pageSize = DEFAULT_PAGE_SIZE }: ListOptions<T> = {},
+    { labelSelector, fieldSelector, filter = () => true, trim, pageSize = DEFAULT_PAGE_SIZE }: ListOptions<T> = {},
   ): Promise<ObjectList<T>> {
     const items: T[] = []
     let next = ''
@@ -145,7 +147,7 @@ export class KubeApi {
         pathOf(resource, namespace) + queryOf({ labelSelector, fieldSelector, limit: String(pageSize), continue: next })
       const { status, text } = await this.#send('GET', path)
       const page = parsed<ObjectList<T>>('GET', path, status, text)
-      items.push(...page.items.filter(filter))
+      for (const object of page.items) if (filter(object)) items.push(trim ? trim(object) : object)
       next = page.metadata.continue ?? ''
       if (next === '') return { metadata: page.metadata, items }
     }

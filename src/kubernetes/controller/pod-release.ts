@@ -4,7 +4,7 @@
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
 import { type PodRegistrationSettings, SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
-import { applicationBindingRule } from './acl-objects.ts'
+import { applicationBindingRule, podBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
@@ -19,10 +19,13 @@ export function podRegistrationSettingsOf(
 ): PodRegistrationSettings {
   const { name, namespace, datacenter, acls, meshGateway, gateways } = settings
   const meshGateways = meshGateway.enabled ? [meshGateway.service] : []
+  const podSelector = podBindingRule(settings).Selector
   return {
     name,
     namespace,
     reservedNames: [...SYSTEM_SERVICES, ...meshGateways, ...gateways.map((gateway) => gateway.name)],
-    login: acls.manage ? { datacenter, rule: ACLBindingRule.of(applicationBindingRule(settings)), client } : undefined,
+    login: acls.manage
+      ? { datacenter, rule: ACLBindingRule.of(applicationBindingRule(settings)), podSelector, client }
+      : undefined,
   }
 }

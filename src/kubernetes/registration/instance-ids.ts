@@ -20,14 +20,18 @@ export interface InstanceOwner {
   readonly namespace: string
   readonly pod: string
   readonly uid: string
-  /** Index of the service within the pod. */
+  /** Index of the Envoy within the pod. */
   readonly index: number
+  /** The service name of an additional instance. Absent for the primary instance, whose name may change. */
+  readonly additional?: string | undefined
 }
 
-const keyOf = ({ uid, index }: Pick<InstanceOwner, 'uid' | 'index'>): string => `${uid}/${index}`
+type KnownOwner = Omit<InstanceOwner, 'namespace' | 'pod'>
+
+const slotOf = ({ index, additional = '' }: KnownOwner): string => `${index}/${additional}`
 
 /** The default instance ID, used unless it is already taken. */
-export const defaultInstanceId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
+const defaultInstanceId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
 
 const nodeKey = (node: string, id: string): string => foldCase(`${node}/${id}`)
 const nodeKeys = (node: string, id: string): readonly string[] => [
@@ -37,10 +41,11 @@ const nodeKeys = (node: string, id: string): readonly string[] => [
 
 /** Assigns each service instance its previous ID or, if it had none, an unused ID. */
 export class InstanceIds {
-  /** `#ids` maps each owner to its ID. `#owners` maps each pair of node and ID to its owner. */
-  readonly #ids = new Map<string, string>()
-  readonly #owners = new Map<string, { readonly uid: string; readonly key: string }>()
-  readonly #foreign = new Set<string>()
+  /** The IDs of each pod, by pod UID. */
+  readonly #ids = new Map<string, readonly { readonly slot: string; readonly node: string; readonly id: string }[]>()
+  /** The pairs of node and ID that pods' application instances have. Each also takes the ID of its sidecar. */
+  readonly #taken = new Set<string>()
+  #foreign: ReadonlySet<string> = new Set()
   readonly #gatewayPrefix: string
 
   /** @param release - the release's name prefix; gateway IDs are pod names with this prefix */
@@ -49,37 +54,55 @@ export class InstanceIds {
   }
 
   /** Records an ID that is already in the catalog. */
-  learn(id: string, owner: Pick<InstanceOwner, 'node' | 'uid' | 'index'>): void {
-    const places = nodeKeys(owner.node, id)
-    if (owner.uid === '' || this.#ids.has(keyOf(owner)) || places.some((place) => this.#owners.has(place))) return
-    this.#ids.set(keyOf(owner), id)
-    for (const place of places) this.#owners.set(place, { uid: owner.uid, key: keyOf(owner) })
+  learn(id: string, owner: KnownOwner): void {
+    const { uid, node } = owner
+    if (uid === '' || this.#known(owner) !== undefined || this.#isTaken(node, id)) return
+    this.#ids.set(uid, [...(this.#ids.get(uid) ?? []), { slot: slotOf(owner), node, id }])
+    this.#taken.add(nodeKey(node, id))
   }
 
-  /** Reserves the ID of an instance that does not belong to a pod. */
-  reserve(node: string, id: string): void {
-    this.#foreign.add(nodeKey(node, id))
+  /** Replaces the reserved IDs: those of the instances that do not belong to a pod. */
+  reserve(instances: readonly { readonly node: string; readonly id: string }[]): void {
+    this.#foreign = new Set(instances.map(({ node, id }) => nodeKey(node, id)))
   }
 
-  /**
-   * Releases the IDs of deleted pods.
-   * @param uids - the UIDs of all existing pods
-   */
-  retainOnly(uids: ReadonlySet<string>): void {
-    for (const [place, { uid, key }] of this.#owners) {
-      if (uids.has(uid)) continue
-      this.#owners.delete(place)
-      this.#ids.delete(key)
-    }
+  /** Releases the IDs of a deleted pod. */
+  release(uid: string): void {
+    for (const { node, id } of this.#ids.get(uid) ?? []) this.#taken.delete(nodeKey(node, id))
+    this.#ids.delete(uid)
+  }
+
+  /** Releases the IDs of a pod's additional instances that are no longer registered. */
+  releaseAdditional(uid: string, isRegistered: (id: string) => boolean): void {
+    const ids = this.#ids.get(uid) ?? []
+    const unused = ids.filter(({ slot, id }) => !slot.endsWith('/') && !isRegistered(id))
+    if (unused.length === 0) return
+    for (const { node, id } of unused) this.#taken.delete(nodeKey(node, id))
+    this.#ids.set(
+      uid,
+      ids.filter((each) => !unused.includes(each)),
+    )
+  }
+
+  #known(owner: KnownOwner): string | undefined {
+    return this.#ids.get(owner.uid)?.find(({ slot }) => slot === slotOf(owner))?.id
+  }
+
+  /** Whether the ID or its sidecar's ID belongs to a pod's instance or sidecar. */
+  #isTaken(node: string, id: string): boolean {
+    const key = nodeKey(node, id)
+    const ofSidecar = key.endsWith(SIDECAR_SUFFIX) && this.#taken.has(key.slice(0, -SIDECAR_SUFFIX.length))
+    return ofSidecar || nodeKeys(node, id).some((place) => this.#taken.has(place))
   }
 
   readonly idOf = (owner: InstanceOwner, service: string): string => {
-    const known = this.#ids.get(keyOf(owner))
+    const known = this.#known(owner)
     if (known !== undefined) return known
     const qualified = `${owner.pod}.${owner.namespace}.${service}`
+    const unique = `${qualified}.${owner.uid}`
     const id =
-      [defaultInstanceId(owner, service), qualified].find((each) => this.#isFree(owner.node, each)) ??
-      `${qualified}.${owner.uid}`
+      [defaultInstanceId(owner, service), qualified, unique].find((each) => this.#isFree(owner.node, each)) ??
+      `${unique}.${owner.index}${owner.additional === undefined ? '' : '.additional'}`
     this.learn(id, owner)
     return id
   }
@@ -89,6 +112,6 @@ export class InstanceIds {
     // read.
     const folded = foldCase(id)
     if (folded.startsWith(this.#gatewayPrefix) && GENERATED_NAME.test(folded)) return false
-    return nodeKeys(node, id).every((place) => !this.#owners.has(place) && !this.#foreign.has(place))
+    return !this.#isTaken(node, id) && !nodeKeys(node, id).some((place) => this.#foreign.has(place))
   }
 }

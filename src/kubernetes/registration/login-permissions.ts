@@ -2,10 +2,12 @@
  * Computes which services a ServiceAccount may register, the same way servers compute a login token's permissions: from
  * the auth method's binding rules and the roles and policies that they bind.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   bindIdentity,
   compileAuthorizer,
   expandToken,
+  isPodRule,
   KUBERNETES_IDENTITY_SCHEMA,
   matchingRules,
   parseRules,
@@ -14,7 +16,7 @@ import {
 } from '#acl'
 import { HanseError } from '#base'
 import { BINDING_RULES, type HttpClient, listOf } from '#client'
-import { type ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
+import { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import { Annotations } from '../injection/annotations.ts'
 
@@ -27,6 +29,8 @@ export interface PodLogin {
   readonly datacenter: string
   /** The binding rule defined by the Helm values. */
   readonly rule: ACLBindingRule
+  /** Selects the ServiceAccounts that namespaced pods may log in with; empty for all. */
+  readonly podSelector: string
   /** A client that may read ACL objects. */
   readonly client: () => HttpClient
 }
@@ -34,18 +38,20 @@ export interface PodLogin {
 /** A snapshot of the ACL objects that determine the permissions of pod logins. */
 export class LoginPermissions {
   readonly #datacenter: string
+  readonly #podRule: ACLBindingRule
   readonly #rules: readonly ACLBindingRule[]
   readonly #roles: readonly ACLRole[]
   readonly #policies: ReadonlyMap<string, ACLPolicy>
   readonly #decisions = new WeakMap<KubeObject, Map<string, boolean>>()
 
   private constructor(
-    datacenter: string,
+    { datacenter, podSelector }: PodLogin,
     rules: readonly ACLBindingRule[],
     roles: readonly ACLRole[],
     policies: ReadonlyMap<string, ACLPolicy>,
   ) {
     this.#datacenter = datacenter
+    this.#podRule = ACLBindingRule.of({ Selector: podSelector })
     this.#rules = rules
     this.#roles = roles
     this.#policies = policies
@@ -53,20 +59,25 @@ export class LoginPermissions {
 
   /**
    * @param before - the previous snapshot, whose unchanged policies are reused
+   * @returns `before` if nothing has changed
    * @throws the client's errors
    */
-  static async read(
-    { datacenter, rule, client: clientOf }: PodLogin,
-    before?: LoginPermissions,
-  ): Promise<LoginPermissions> {
-    const client = clientOf()
+  static async read(login: PodLogin, before?: LoginPermissions): Promise<LoginPermissions> {
+    const now = await LoginPermissions.#read(login, before)
+    const contentOf = (each: LoginPermissions) => [each.#rules, each.#roles, each.#policies]
+    return before && isDeepStrictEqual(contentOf(now), contentOf(before)) ? before : now
+  }
+
+  static async #read(login: PodLogin, before?: LoginPermissions): Promise<LoginPermissions> {
+    const { rule } = login
+    const client = login.client()
     const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
     // Apply the chart's binding rule even while the servers do not have it: the controller will restore the rule, and
     // running pods must not be deregistered meanwhile.
-    const rules = [rule, ...stored.filter(({ Description }) => Description !== rule.Description)]
+    const rules = [rule, ...stored.filter((each) => each.Description !== rule.Description && !isPodRule(each))]
     const policies = new Map<string, ACLPolicy>()
     if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {
-      return new LoginPermissions(datacenter, rules, [], policies)
+      return new LoginPermissions(login, rules, [], policies)
     }
     const roles = await client.get(ROLES)
     for (const { ID, ModifyIndex } of await client.get(POLICIES)) {
@@ -74,7 +85,7 @@ export class LoginPermissions {
       const isCurrent = known !== undefined && known.ModifyIndex === ModifyIndex
       policies.set(ID, isCurrent ? known : await client.get({ path: `/v1/acl/policy/${ID}`, kind: ACLPolicy }))
     }
-    return new LoginPermissions(datacenter, rules, roles, policies)
+    return new LoginPermissions(login, rules, roles, policies)
   }
 
   /** Whether a login with the ServiceAccount would have `service:write` for the service. */
@@ -86,8 +97,13 @@ export class LoginPermissions {
     return isAllowed
   }
 
-  #decide({ metadata: { namespace = '', name, uid = '', annotations } }: KubeObject, service: string): boolean {
-    const identity = serviceAccountIdentity(namespace, new Annotations(annotations).text('service-name') || name, uid)
+  /** Whether a namespaced pod can log in with the ServiceAccount. */
+  allowsPodLogin(account: KubeObject): boolean {
+    return matchingRules([this.#podRule], identityOf(account), KUBERNETES_IDENTITY_SCHEMA).length > 0
+  }
+
+  #decide(account: KubeObject, service: string): boolean {
+    const identity = identityOf(account)
     const stored = {
       roleByName: (wanted: string) => named(this.#roles, wanted),
       policyByName: (wanted: string) => named([...this.#policies.values()], wanted),
@@ -111,3 +127,6 @@ export class LoginPermissions {
 
 const named = <T extends { readonly Name: string }>(all: readonly T[], name: string): T | undefined =>
   all.find(({ Name }) => Name.toLowerCase() === name.toLowerCase())
+
+const identityOf = ({ metadata: { namespace = '', name, uid = '', annotations } }: KubeObject) =>
+  serviceAccountIdentity(namespace, new Annotations(annotations).text('service-name') || name, uid)

@@ -6,11 +6,17 @@
  * grants any permission.
  */
 import { foldCase } from '#base'
+import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
+import { kubernetesError } from '../errors.ts'
+import { Annotations } from '../injection/annotations.ts'
 import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { LoginPermissions, PodLogin } from './login-permissions.ts'
+import { accountNameOf, asServiceName } from './pod-names.ts'
+import { SERVERS_FLAG } from './trimmed-objects.ts'
 
 /**
  * Service names that pods may not register. Traffic for the Hanse servers and for other datacenters is routed to
@@ -33,11 +39,18 @@ export interface PodRegistrationSettings {
 
 /** The ServiceAccounts of a pod's namespace, and the ACL permissions that each account gets at login. */
 export interface NamespaceLogins {
-  readonly rights: LoginPermissions
-  readonly accounts: readonly KubeObject[]
+  readonly rights: Pick<LoginPermissions, 'allows' | 'allowsPodLogin'>
+  /** By name. */
+  readonly accounts: ReadonlyMap<string, KubeObject>
 }
 
-const SERVERS_FLAG = '-http-addr='
+/** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
+export const DEFAULT_RELEASE: PodRegistrationSettings = {
+  name: 'consul',
+  namespace: 'consul',
+  reservedNames: SYSTEM_SERVICES,
+  login: undefined,
+}
 
 /** Whether the pod was injected to use the servers of another Helm release. */
 export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRegistrationSettings): boolean {
@@ -49,33 +62,103 @@ export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace
   )
 }
 
-/**
- * Returns why a pod may not register as these services; undefined if it may.
- *
- * @param logins - undefined without ACLs
- */
-export function registrationRejectionReason(
-  { metadata: { namespace = '' }, spec }: InjectablePod,
-  services: readonly string[],
-  { reservedNames }: PodRegistrationSettings,
-  logins: NamespaceLogins | undefined,
-): string | undefined {
-  const name = spec.serviceAccountName || 'default'
-  for (const service of services) {
-    const folded = foldCase(service)
-    if (reservedNames.some((reserved) => foldCase(reserved) === folded)) {
-      return `the service name "${service}" is reserved for the servers or a gateway`
-    }
-    if (folded.endsWith(SIDECAR_SUFFIX))
-      return `service names that end with "${SIDECAR_SUFFIX}" are reserved for sidecars`
-    if (logins === undefined) continue
-    // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
-    const own = logins.accounts.find(({ metadata }) => metadata.name === name) ?? { metadata: { name, namespace } }
+/** Returns why nothing in a cluster may use a service name; undefined if the name is not reserved. */
+export function reservedNameReason(service: string, reservedNames: readonly string[]): string | undefined {
+  const folded = foldCase(service)
+  if (reservedNames.some((reserved) => foldCase(reserved) === folded)) {
+    return `the service name "${service}" is reserved for the servers or a gateway`
+  }
+  if (folded.endsWith(SIDECAR_SUFFIX))
+    return `service names that end with "${SIDECAR_SUFFIX}" are reserved for sidecars`
+  return undefined
+}
+
+/** What decides the names that a pod may use. */
+export interface NameContext {
+  readonly settings: Pick<InjectionSettings, 'qualifiedNames' | 'nameMigration'>
+  readonly reservedNames?: readonly string[]
+  /** Undefined without ACLs. */
+  readonly logins?: NamespaceLogins | undefined
+  /** The flat names under which the catalog already has the pod. */
+  readonly registeredNames?: readonly string[]
+}
+
+/** The names that one pod may use. A denial is an error for the pod's Event. */
+export interface NameRules {
+  /** The name of the pod's ServiceAccount, or the account's `service-name` annotation. */
+  readonly accountService: string
+  isReserved(service: string): boolean
+  flatDenial(services: readonly string[]): Error | undefined
+  /**
+   * @param name - without the namespace
+   * @param belongsToOthers - whether a Service with this name exists and does not select the pod
+   */
+  qualifiedDenial(name: string, belongsToOthers: boolean): Error | undefined
+}
+
+export function podNameRules(pod: InjectablePod, context: NameContext): NameRules {
+  const { settings, reservedNames = SYSTEM_SERVICES, logins, registeredNames = [] } = context
+  const { namespace = '' } = pod.metadata
+  const accountName = accountNameOf(pod)
+  // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
+  const own = logins?.accounts.get(accountName) ?? { metadata: { name: accountName, namespace } }
+  const accountService = new Annotations(own.metadata.annotations).text('service-name') || accountName
+  const denied = (reason: string | undefined, remedy: string) =>
+    reason === undefined ? undefined : kubernetesError('POD_NAME_DENIED', { reason, remedy })
+
+  const flatReason = (service: string, count: number): string | undefined => {
+    const reserved = reservedNameReason(service, reservedNames)
+    if (reserved !== undefined || logins === undefined) return reserved
     // A pod with several services mounts the tokens of other ServiceAccounts of its namespace.
-    const accounts = services.length > 1 ? [own, ...logins.accounts] : [own]
-    if (accounts.some((account) => logins.rights.allows(account, service))) continue
-    const whose = services.length > 1 ? 'no ServiceAccount of its namespace has' : `its ServiceAccount "${name}" has no`
+    const accounts = count > 1 ? [own, ...logins.accounts.values()] : [own]
+    if (accounts.some((account) => logins.rights.allows(account, service))) return undefined
+    const whose = count > 1 ? 'no ServiceAccount of its namespace has' : `its ServiceAccount "${accountName}" has no`
     return `${whose} write permission for the service "${service}"`
   }
-  return undefined
+
+  /** With qualified names, a flat name belongs to the `default` namespace or, if it contains `_`, to any namespace. */
+  const isForeign = (service: string): boolean =>
+    settings.qualifiedNames &&
+    !registeredNames.includes(service) &&
+    (service.includes(NAMESPACE_SEPARATOR) || (settings.nameMigration === '' && namespace !== DEFAULT_NAMESPACE))
+
+  return {
+    accountService,
+    isReserved: (service) => reservedNameReason(service, reservedNames) !== undefined,
+    flatDenial(services) {
+      const reason = services.map((service) => flatReason(service, services.length)).find(Boolean)
+      if (reason !== undefined) return kubernetesError('POD_SERVICE_DENIED', { reason })
+      const foreign = services.find(isForeign)
+      return denied(
+        foreign &&
+          `it was injected without global.enableConsulNamespaces, and "${foreign}" is a name of another namespace`,
+        'recreate the pod',
+      )
+    },
+    qualifiedDenial(name, belongsToOthers) {
+      const invalid = accountService.includes(NAMESPACE_SEPARATOR)
+        ? accountService
+        : isNamespaceName(name)
+          ? undefined
+          : name
+      const isTaken = logins !== undefined && belongsToOthers && name !== asServiceName(accountService)
+      return (
+        denied(
+          invalid === undefined ? undefined : `"${invalid}" is not a valid service name`,
+          'use letters, digits and "-" in the annotations connect-service and service-name; the namespace is added automatically',
+        ) ??
+        denied(reservedNameReason(qualifiedName(namespace, name), reservedNames), "rename the pod's service") ??
+        denied(
+          logins?.rights.allowsPodLogin(own) === false
+            ? `its ServiceAccount "${accountName}" may not log in`
+            : undefined,
+          'use a ServiceAccount that matches connectInject.aclBindingRuleSelector',
+        ) ??
+        denied(
+          isTaken ? `the Service "${name}" does not select the pod` : undefined,
+          `make the Service select the pod, or run the pod with a ServiceAccount named "${name}"`,
+        )
+      )
+    },
+  }
 }

@@ -1,5 +1,6 @@
 /**
  * Syncs the service instances of injected pods to the catalog: registers changed instances and deregisters deleted
+ * ones. Each pod is written in one transaction, so that Envoy never sees a primary registration without its additional
  * ones.
  *
  * The catalog is read once and cached, so a change to one pod costs only that pod's writes. It is reread periodically,
@@ -7,172 +8,201 @@
  * its service meta.
  */
 import { hash } from 'node:crypto'
-import { messageOf } from '#base'
 import { clientError, type HttpClient, listOf, segment } from '#client'
-import { int, list, map, string, struct } from '#codec'
-import { kubernetesError } from '../errors.ts'
+import { any, int, list, map, string, struct } from '#codec'
+import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import { forEachConcurrently, type Rejection } from './concurrent-writes.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
-import { NODE_SUFFIX, POD_MANAGED_BY, type Registration } from './pod-instances.ts'
+import { NAMESPACED_POD_META, type Registration } from './pod-instances.ts'
 
 /** Service meta key with a hash of the registration, used to detect whether an update is needed. */
 const CONTENT_HASH_META = 'hanse-content'
-/** Maximum number of concurrent requests. */
-const MAX_CONCURRENCY = 16
-/**
- * Stop after the Hanse servers have rejected this many requests, because so many rejections indicate a problem with the
- * servers.
- */
-const MAX_REJECTIONS = 64
+/** The servers' limit. Only a pod with dozens of names in `connect-service` needs more than one transaction. */
+const MAX_TXN_OPERATIONS = 128
+const CONFLICT = 409
 
 /** The query that lists catalog nodes. Used to find the synthetic nodes on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
-const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string })
-const servicesOf = (node: string) => ({
-  path: `/v1/catalog/node-services/${segment(node)}`,
-  kind: struct('NodeServices', {
-    Services: list(
-      struct('NodeService', { ID: string, Kind: string, Port: int, Meta: map(string), Proxy: SidecarProxy }),
-    ),
-  }),
+const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string, Config: map(any) })
+const NodeServices = struct('NodeServices', {
+  Services: list(
+    struct('NodeService', {
+      ID: string,
+      Kind: string,
+      Service: string,
+      Port: int,
+      Meta: map(string),
+      Proxy: SidecarProxy,
+    }),
+  ),
 })
+const TxnErrors = struct('TxnResponse', { Errors: list(struct('TxnError', { What: string })) })
 
 /** A registered instance and the hash of its registration. */
 interface RegisteredInstance {
-  readonly Node: string
-  readonly ServiceID: string
+  readonly node: string
+  readonly id: string
   /** The hash of the registration; empty if unknown. */
   readonly content: string
+  /** The service name if the instance is the application of a pod that is not namespaced, or else empty. */
+  readonly flatName: string
 }
 
-const keyOf = (node: string, id: string): string => `${node}/${id}`
+const isSameInstance = (a: RegisteredInstance) => (b: RegisteredInstance) => a.id === b.id && a.node === b.node
+const isUnchanged = (a: RegisteredInstance) => (b: RegisteredInstance) =>
+  a.content === b.content && isSameInstance(a)(b)
+
+const instanceOf = (
+  node: string,
+  {
+    ID,
+    Kind,
+    Service,
+    Meta,
+  }: Omit<Registration['Service'], 'Meta'> & { readonly Meta: Registration['Service']['Meta'] | null },
+): RegisteredInstance => ({
+  ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
+  flatName: Kind || Meta?.[NAMESPACED_POD_META] ? '' : String(Service),
+})
 
 /** A cached view of the pod instances in the catalog. */
 export class PodCatalog {
   /** The instance IDs assigned to pods. */
   readonly ids: InstanceIds
-  readonly #registered: Map<string, RegisteredInstance>
-  readonly #withContent = new WeakMap<Registration, Registration>()
-
+  /** By pod UID. */
+  #registered = new Map<string, readonly RegisteredInstance[]>()
   /** Nodes that had no services at the last read. */
-  readonly #empty: ReadonlySet<string>
+  #empty: ReadonlySet<string> = new Set()
 
-  private constructor(held: Map<string, RegisteredInstance>, ids: InstanceIds, empty: ReadonlySet<string>) {
-    this.#registered = held
-    this.ids = ids
-    this.#empty = empty
+  /** @param release - the Helm release's name prefix */
+  constructor(release: string) {
+    this.ids = new InstanceIds(release)
   }
+
+  readonly flatNamesOf = (uid: string): readonly string[] =>
+    (this.#registered.get(uid) ?? []).map(({ flatName }) => flatName).filter((name) => name !== '')
 
   /**
    * Reads the pod instances from the catalog. Also deregisters synthetic nodes that had no services in both this read
    * and the previous one, because Kubernetes clusters replace their nodes regularly.
    *
-   * @param release - the Helm release's name prefix
+   * @returns the UIDs of the pods whose instances differ from the cache
    * @throws the servers' errors
    */
-  static async read(client: HttpClient, release: string, before?: PodCatalog): Promise<PodCatalog> {
+  async read(client: HttpClient): Promise<readonly string[]> {
     const nodes = await client.get(NODES, { query: { filter: 'Meta["synthetic-node"] == "true"' } })
-    const held = new Map<string, RegisteredInstance>()
-    const ids = new InstanceIds(release)
+    const held = new Map<string, RegisteredInstance[]>()
+    const foreign: { readonly node: string; readonly id: string }[] = []
+    const learned: Parameters<InstanceIds['learn']>[] = []
     const empty = new Set<string>()
-    const emptyBefore = before ? before.#empty : empty
-    const rejections = await forEachConcurrently(nodes, async ({ Node }) => {
-      const { Services } = await client.get(servicesOf(Node))
-      if ((Services ?? []).length === 0 && Node.endsWith(NODE_SUFFIX)) {
-        if (emptyBefore.has(Node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node } })
-        else empty.add(Node)
+    const rejections = await forEachConcurrently(nodes, async ({ Node: node }) => {
+      const path = `/v1/catalog/node-services/${segment(node)}`
+      const services = (await client.get({ path, kind: NodeServices })).Services ?? []
+      if (services.length === 0 && node.endsWith(POD_NODE_SUFFIX)) {
+        if (this.#empty.has(node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: node } })
+        else empty.add(node)
       }
-      for (const { ID, Kind, Port, Meta, Proxy: proxy } of Services ?? []) {
-        if (Meta?.['managed-by'] !== POD_MANAGED_BY) {
-          ids.reserve(Node, ID)
-          continue
-        }
-        held.set(keyOf(Node, ID), { Node, ServiceID: ID, content: Meta[CONTENT_HASH_META] ?? '' })
+      const ofPods = services.filter(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)
+      for (const { ID, Meta } of services) if (Meta?.['managed-by'] !== POD_MANAGED_BY) foreign.push({ node, id: ID })
+      const listed = new Set(ofPods.flatMap((each) => each.Proxy.Config?.[ADDITIONAL_PROXIES_CONFIG] ?? []))
+      for (const service of ofPods) {
+        const { ID, Kind, Port, Meta, Proxy: proxy } = service
+        const uid = Meta?.[POD_UID_META] ?? ''
+        const instance = instanceOf(node, service)
+        // Keep the cached object, so that the new one dies young.
+        held.set(uid, [...(held.get(uid) ?? []), this.#registered.get(uid)?.find(isUnchanged(instance)) ?? instance])
         // Earlier Hanse versions let a pod register under a sidecar's service name, and so take that sidecar's ID. Such
         // IDs are not retained.
         if (Kind !== 'connect-proxy' || proxy.DestinationServiceName.endsWith(SIDECAR_SUFFIX)) continue
-        const index = Port - SIDECAR_PORTS.public
-        ids.learn(proxy.DestinationServiceID, { node: Node, uid: Meta['pod-uid'] ?? '', index })
+        const additional = listed.has(ID) ? proxy.DestinationServiceName : undefined
+        learned.push([proxy.DestinationServiceID, { node, uid, index: Port - SIDECAR_PORTS.public, additional }])
       }
     })
     // Fail if only part of the catalog could be read. Otherwise, the unread instances would be mistaken for deleted
     // instances.
     for (const { error } of rejections) throw error
-    return new PodCatalog(held, ids, empty)
+    for (const each of learned) this.ids.learn(...each)
+    this.ids.reserve(foreign)
+    const before = this.#registered
+    this.#registered = held
+    this.#empty = empty
+    return [...new Set([...before.keys(), ...held.keys()])].filter((uid) => {
+      const [was, is] = [before.get(uid) ?? [], held.get(uid) ?? []]
+      return was.length !== is.length || !was.every((instance) => is.some(isUnchanged(instance)))
+    })
   }
 
   /**
-   * Registers these instances and deregisters all other pod instances.
+   * Writes the pods, and removes each from `pending` once it is written.
    *
-   * @throws POD_REFUSED, after all other instances have been written; errors from reaching the servers
+   * @param pending - pod UIDs
+   * @returns the pods that the servers rejected
+   * @throws errors from reaching the servers
    */
-  async reconcile(client: HttpClient, registrations: readonly Registration[]): Promise<void> {
-    const held = this.#registered
-    const wanted = new Map(registrations.map((each) => [keyOf(each.Node, each.Service.ID), this.#hashed(each)]))
-    const gone = [...held].filter(([key]) => !wanted.has(key))
-    const changed = [...wanted].filter(
-      ([key, { Service }]) => held.get(key)?.content !== Service.Meta[CONTENT_HASH_META],
-    )
-    // Deregister first, because the IPs of deleted pods are reused.
-    const left = await forEachConcurrently(gone, async ([key, { Node, ServiceID }]) => {
-      await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
-      held.delete(key)
+  async write(
+    client: HttpClient,
+    pending: Set<string>,
+    isDeleted: (uid: string) => boolean,
+    registrationsOf: (uid: string) => readonly Registration[],
+  ): Promise<readonly Rejection<string>[]> {
+    const uids = [...pending]
+    // Deregister first, because the IPs and instance IDs of deleted pods are reused.
+    const left = await forEachConcurrently(uids.filter(isDeleted), async (uid) => {
+      await this.#writePod(client, uid, [])
+      this.ids.release(uid)
+      pending.delete(uid)
     })
-    const refused = await forEachConcurrently(changed, async ([key, body]) => {
-      const { Node, Service } = body
-      // Clear the cached hash: until the response arrives, it is unknown which registration the catalog holds.
-      held.set(key, { Node, ServiceID: Service.ID, content: '' })
-      await client.expect('PUT', '/v1/catalog/register', { body })
-      held.set(key, { Node, ServiceID: Service.ID, content: Service.Meta[CONTENT_HASH_META] ?? '' })
+    const existing = uids.filter((uid) => !isDeleted(uid))
+    const refused = await forEachConcurrently(existing, async (uid) => {
+      await this.#writePod(client, uid, registrationsOf(uid).map(withContent))
+      pending.delete(uid)
     })
-    const [first] = [
-      ...left.map(({ item: [, { ServiceID }], error }) => ({ id: ServiceID, error })),
-      ...refused.map(({ item: [, { Service }], error }) => ({ id: Service.ID, error })),
-    ]
-    if (first !== undefined) throw kubernetesError('POD_REFUSED', { id: first.id, reason: messageOf(first.error) })
+    return [...left, ...refused]
   }
 
-  #hashed(registration: Registration): Registration {
-    const known = this.#withContent.get(registration) ?? withContent(registration)
-    this.#withContent.set(registration, known)
-    return known
+  async #writePod(client: HttpClient, uid: string, registrations: readonly Registration[]): Promise<void> {
+    const held = this.#registered.get(uid) ?? []
+    const wanted = registrations.map(({ Node, Service }) => instanceOf(Node, Service))
+    const gone = held.filter((instance) => !wanted.some(isSameInstance(instance)))
+    const changed = registrations.filter(({ Node, Service }) => !held.some(isUnchanged(instanceOf(Node, Service))))
+    const operations = [
+      ...gone.map(({ node, id }) => ({ Service: { Verb: 'delete', Node: node, Service: { ID: id } } })),
+      ...changed
+        .slice(0, 1)
+        .map(({ Node, Address, NodeMeta }) => ({ Node: { Verb: 'set', Node: { Node, Address, Meta: NodeMeta } } })),
+      ...changed.flatMap(({ Node, Service, Check }) => [
+        { Service: { Verb: 'set', Node, Service } },
+        { Check: { Verb: 'set', Check } },
+      ]),
+    ]
+    if (operations.length === 0) return
+    // Clear the cached hashes: until the response arrives, it is unknown which registrations the catalog holds.
+    this.#registered.set(
+      uid,
+      [...gone, ...wanted].map((instance) => ({ ...instance, content: '' })),
+    )
+    for (let at = 0; at < operations.length; at += MAX_TXN_OPERATIONS) {
+      await transact(client, operations.slice(at, at + MAX_TXN_OPERATIONS))
+    }
+    if (wanted.length === 0) this.#registered.delete(uid)
+    else this.#registered.set(uid, wanted)
+    this.ids.releaseAdditional(uid, (id) => wanted.some((instance) => instance.id === id))
   }
+}
+
+/** @throws API_STATUS with the reason of the first failed operation; errors from reaching the servers */
+async function transact(client: HttpClient, body: readonly object[]): Promise<void> {
+  const request = { method: 'PUT', path: '/v1/txn' }
+  const { status: statusCode, body: answer } = await client.request(request.method, request.path, { body })
+  if (statusCode === 200) return
+  const text = answer.toString('utf8')
+  const { Errors } = TxnErrors.fromJson(statusCode === CONFLICT ? JSON.parse(text) : {}, '', { unknownKeys: 'skip' })
+  throw clientError('API_STATUS', { ...request, statusCode, body: Errors?.[0]?.What ?? text.trim() })
 }
 
 function withContent(registration: Registration): Registration {
   const content = hash('sha256', JSON.stringify(registration)).slice(0, 16)
   const { Service } = registration
   return { ...registration, Service: { ...Service, Meta: { ...Service.Meta, [CONTENT_HASH_META]: content } } }
-}
-
-/** An item that the servers rejected. */
-interface Rejection<T> {
-  readonly item: T
-  readonly error: unknown
-}
-
-/**
- * Runs `work` on all items with bounded concurrency. A rejected item does not stop the others.
- *
- * @returns the rejected items
- * @throws any other error, after the requests in flight have finished
- */
-async function forEachConcurrently<T>(
-  items: readonly T[],
-  work: (item: T) => Promise<void>,
-): Promise<readonly Rejection<T>[]> {
-  const left = items.values()
-  const rejections: Rejection<T>[] = []
-  const writer = async () => {
-    for (const item of left) {
-      if (rejections.length >= MAX_REJECTIONS) return
-      await work(item).catch((error: unknown) => {
-        if (!clientError.is(error, 'API_STATUS')) throw error
-        rejections.push({ item, error })
-      })
-    }
-  }
-  const ended = await Promise.allSettled(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, writer))
-  for (const end of ended) if (end.status === 'rejected') throw end.reason
-  return rejections
 }

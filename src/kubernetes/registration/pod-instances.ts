@@ -1,173 +1,190 @@
 /**
- * Converts an injected pod to catalog registrations: a service instance and a sidecar for each of its services, healthy
- * while the pod is ready. No I/O.
+ * Converts a pod's plan to catalog registrations: a service instance and a sidecar for each of its services. No I/O.
  *
- * Names, IDs and service meta match Consul's, so existing dashboards and scripts work. A terminating pod becomes
- * unhealthy immediately, so that downstream services stop sending requests before the pod stops responding.
+ * Names, IDs and service meta match Consul's, so existing dashboards and scripts work.
  */
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
-import { isReady, type Service } from '../api/resources.ts'
-import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
+import {
+  ADDITIONAL_PROXIES_CONFIG,
+  LOCAL_FALLBACK_ADDRESS_CONFIG,
+  MAX_PORTS,
+  POD_HOSTNAME_META,
+  POD_MANAGED_BY,
+  POD_NODE_SUFFIX,
+  POD_UID_META,
+} from '#mesh'
+import { Annotations } from '../injection/annotations.ts'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodOptions, podOptions } from '../injection/pod-options.ts'
-import type { InjectablePod } from '../injection/pods.ts'
-import { defaultInstanceId, type InstanceIds } from './instance-ids.ts'
+import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
+import { isRegistrable, type PlannedInstance, type PodPlan, planPod } from './pod-plan.ts'
+import { ServiceIndex } from './service-index.ts'
+import { namespacePortName } from './service-ports.ts'
+import type { MeshPod, SelectingService } from './trimmed-objects.ts'
 
-/** The `managed-by` meta value of instances that the controller registered and may deregister. */
-export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
-/** Name suffix of the synthetic catalog nodes for pods. */
-export const NODE_SUFFIX = '-virtual'
+export type { SelectingService }
+
+/** Service meta key that marks all instances of a namespaced pod. */
+export const NAMESPACED_POD_META = 'k8s-namespaced-pod'
 const CHECK = 'Kubernetes Readiness Check'
 
-/** The request body that registers one instance. */
+/** The registration of one instance, in the form of `/v1/catalog/register`. */
 export interface Registration {
   readonly Node: string
+  readonly Address: string
+  readonly NodeMeta: Readonly<Record<string, string>>
   readonly Service: {
     readonly ID: string
     readonly Service: string
     readonly Meta: Readonly<Record<string, string>>
     readonly [field: string]: unknown
   }
-  readonly [field: string]: unknown
+  readonly Check: object
 }
 
-/** A Service that selects pods. */
-export interface SelectingService extends Service {
-  readonly spec?: NonNullable<Service['spec']> & { readonly selector?: Readonly<Record<string, string>> }
+/** What a pod's registrations depend on apart from its plan. */
+export interface RegistrationContext {
+  readonly settings: InjectionSettings
+  readonly idOf: InstanceIds['idOf']
+  /** Whether pods of several namespaces have this service name. */
+  isShared(name: string): boolean
+  /** Whether only endpoints outside the mesh can serve the Service now. */
+  isServedOutside(service: SelectingService): boolean
 }
 
-/** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
-const isRegistrable = ({ metadata, status, spec }: InjectablePod): boolean =>
-  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED_STATUS &&
-  status?.podIP !== undefined &&
-  spec.nodeName !== undefined &&
-  status.phase !== 'Succeeded' &&
-  status.phase !== 'Failed'
-
 /**
- * Returns a pod's registrations.
- * @throws ANNOTATION_INVALID
- */
-export type Registrar = (pod: InjectablePod) => readonly Registration[]
-
-/**
- * Creates a registrar for the given Services, which must cover all namespaces.
- *
- * @param idOf - assigns instance IDs
+ * Returns a function that gives a pod's registrations as if no other pod existed and ACLs were disabled. The function
+ * throws the errors of planPod().
  */
 export function registrarOf(
   services: readonly SelectingService[],
   settings: InjectionSettings,
-  idOf: InstanceIds['idOf'] = defaultInstanceId,
-): Registrar {
-  const byAge = services.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))
-  const byNamespace = Map.groupBy(byAge, ({ metadata }) => metadata.namespace ?? '')
-  const names = new Set(services.map(({ metadata }) => metadata.name))
+): (pod: MeshPod) => readonly Registration[] {
+  const context = { settings, services: new ServiceIndex(services) }
   return (pod) => {
     if (!isRegistrable(pod)) return []
-    // Namespace labels only matter at injection time.
-    const options = podOptions(pod, {}, settings)
-    const { metadata } = pod
-    const namespace = metadata.namespace ?? ''
-    const only = new Annotations(metadata.annotations).text('kubernetes-service')
-    const selecting = (byNamespace.get(namespace) ?? []).filter(
-      (service) => selects(service, pod) && (only === '' || service.metadata.name === only),
-    )
-    return options.services.flatMap(({ name: annotated, port }, index) => {
-      const name = annotated || nameOf(pod, selecting)
-      const owner = { node: nodeOf(pod), namespace, pod: metadata.name, uid: metadata.uid ?? '', index }
-      return registrationsOf({
-        ...{ pod, options, name, port, index, id: idOf(owner, name) },
-        found: selecting.find((service) => service.metadata.name === name) ?? selecting[0],
-        // A pod that no Kubernetes Service selects, such as a Job's pod, may share a service's ServiceAccount and name.
-        // Such a pod must not receive that service's traffic.
-        isCalled: selecting.length > 0 || !names.has(name),
-      })
+    const { idOf } = new InstanceIds('consul')
+    return registrationsOf(planPod(pod, context), {
+      settings,
+      idOf,
+      isShared: () => false,
+      isServedOutside: () => false,
     })
   }
 }
 
-const ageOf = ({ metadata }: SelectingService): string => `${metadata.creationTimestamp} ${metadata.name}`
-
-function selects({ metadata, spec }: SelectingService, pod: InjectablePod): boolean {
-  const selector = Object.entries(spec?.selector ?? {})
-  if (selector.length === 0 || new Annotations(metadata.labels).text('service-ignore') === 'true') return false
-  return selector.every(([label, value]) => pod.metadata.labels?.[label] === value)
-}
-
 /** The synthetic catalog node for a pod's Kubernetes node. No agent runs for it. */
-const nodeOf = ({ spec }: InjectablePod): string => `${spec.nodeName}${NODE_SUFFIX}`
-
-/**
- * The default mesh service name of a pod. If several Kubernetes Services select the pod, such as a headless and a
- * regular Service, the Service named like the pod's ServiceAccount wins. If none has that name, the oldest Service
- * wins, so that a new Service does not affect running pods.
- *
- * @param selecting - the Services that select the pod, oldest first
- */
-function nameOf({ spec }: InjectablePod, selecting: readonly SelectingService[]): string {
-  const own = selecting.find(({ metadata }) => metadata.name === spec.serviceAccountName)
-  return (own ?? selecting[0])?.metadata.name ?? clientOnlyName(spec)
-}
+const nodeOf = ({ spec }: MeshPod): string => `${spec.nodeName}${POD_NODE_SUFFIX}`
 
 /** One of the services of a pod. */
-interface Instance {
-  readonly pod: InjectablePod
+interface Instance extends PlannedInstance {
+  readonly pod: MeshPod
+  readonly isNamespaced: boolean
   readonly options: PodOptions
   readonly id: string
-  readonly name: string
-  readonly port: number
-  /** Index of the service within the pod. */
-  readonly index: number
-  /** The Service that selects the pod. */
-  readonly found: SelectingService | undefined
-  readonly isCalled: boolean
 }
 
-function registrationsOf(instance: Instance): readonly Registration[] {
-  const { id, name, port, index } = instance
-  const { transparentProxy, upstreams, exposedPaths } = instance.options
-  const virtual = taggedAddressesOf(instance)
-  const Config = proxyConfigOf(instance)
-  const proxy = {
+export function registrationsOf(plan: PodPlan, context: RegistrationContext): readonly Registration[] {
+  const { pod, isNamespaced } = plan
+  if (plan.instances.length === 0) return []
+  // The options are parsed again because keeping them for every pod would cost more memory than the pod itself.
+  const options = podOptions(pod, {}, context.settings)
+  const { name, namespace = '', uid = '' } = pod.metadata
+  const instances = plan.instances.map((planned): Instance => {
+    const additional = planned.isAdditional ? planned.name : undefined
+    const owner = { node: nodeOf(pod), namespace, pod: name, uid, index: planned.index, additional }
+    return { ...planned, pod, isNamespaced, options, id: context.idOf(owner, planned.shortName) }
+  })
+  return instances.flatMap((instance) => {
+    const { id, name, port, index } = instance
+    const TaggedAddresses = taggedAddressesOf(instance, context)
+    const additional = instances.filter((other) => other.isAdditional && other.index === index)
+    return [
+      registration({ ID: id, Service: name, Port: port, TaggedAddresses }, instance),
+      registration(
+        {
+          ...{ Kind: 'connect-proxy', ID: id + SIDECAR_SUFFIX, Service: name + SIDECAR_SUFFIX },
+          ...{ Port: SIDECAR_PORTS.public + index, TaggedAddresses, Proxy: proxyOf(instance, additional, context) },
+        },
+        instance,
+      ),
+    ]
+  })
+}
+
+function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
+  const { pod, id, name, port, options, isNamespaced } = instance
+  const podIP = pod.status?.podIP ?? ''
+  // Applications that were written for Consul may listen on 127.0.0.1 alone. They name their port in the annotation.
+  const usesPodIP =
+    isNamespaced &&
+    options.transparentProxy &&
+    new Annotations(pod.metadata.annotations).text('connect-service-port') === ''
+  const LocalServicePorts = namedPortsOf(instance, context)
+  const Config = usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG]: podIP }
+  const inbound = {
     DestinationServiceName: name,
     DestinationServiceID: id,
-    LocalServiceAddress: '127.0.0.1',
+    LocalServiceAddress: usesPodIP ? podIP : '127.0.0.1',
     ...(port > 0 ? { LocalServicePort: port } : {}),
-    ...(transparentProxy ? { Mode: 'transparent' } : {}),
-    ...(Object.keys(Config).length > 0 ? { Config } : {}),
-    Upstreams: upstreams.map((upstream) => ({
+    ...(LocalServicePorts.length > 0 ? { LocalServicePorts } : {}),
+    ...(options.transparentProxy ? { Mode: 'transparent' } : {}),
+  }
+  if (instance.isAdditional) return { ...inbound, Config }
+  // The list is present even if it is empty. Envoy then selects by SNI from the start, so that a later Service does not
+  // drain the listener.
+  const listed = options.isNamespaced
+    ? { [ADDITIONAL_PROXIES_CONFIG]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
+    : {}
+  return {
+    ...inbound,
+    Config: { ...Config, ...envoyConfigOf(instance), ...listed },
+    Upstreams: options.upstreams.map((upstream) => ({
       DestinationType: upstream.kind,
-      DestinationName: upstream.name,
+      // A namespaced pod is registered under flat names if the setting has been switched off again.
+      DestinationName: isNamespaced ? upstream.name : upstream.shortName,
       LocalBindPort: upstream.port,
       ...(upstream.datacenter === '' ? {} : { Datacenter: upstream.datacenter }),
     })),
     Expose: {
-      Paths: exposedPaths.map(({ path, port: LocalPathPort, listenerPort: ListenerPort, protocol }) => ({
+      Paths: options.exposedPaths.map(({ path, port: LocalPathPort, listenerPort: ListenerPort, protocol }) => ({
         ...{ Path: path, ListenerPort, LocalPathPort, Protocol: protocol || 'http' },
       })),
     },
   }
-  return [
-    registration({ ID: id, Service: name, Port: port, TaggedAddresses: virtual }, instance),
-    registration(
-      {
-        ...{ Kind: 'connect-proxy', ID: `${id}-sidecar-proxy`, Service: `${name}-sidecar-proxy` },
-        ...{ Port: SIDECAR_PORTS.public + index, TaggedAddresses: virtual, Proxy: proxy },
-      },
-      instance,
-    ),
-  ]
+}
+
+/** The named ports of a sidecar. Each costs a virtual IP, so a single port without a protocol is not listed. */
+function namedPortsOf(
+  { pod, name, port, memberships, isCalled }: Instance,
+  context: RegistrationContext,
+): readonly object[] {
+  const routes = memberships.flatMap(({ isFlat, routes }) =>
+    isFlat || routes.length > 1 || routes[0]?.protocol ? routes : [],
+  )
+  const ports = routes
+    .filter((route) => route.name !== '' && route.target > 0)
+    .map(({ name: Name, target: Port, protocol, isMain }) => ({
+      ...{ Name, Port, ...(isMain ? { Default: true } : {}) },
+      ...(protocol === '' ? {} : { Protocol: protocol }),
+    }))
+  if (!isCalled || port === 0 || !context.isShared(name)) return ports.slice(0, MAX_PORTS)
+  const main = ports.find((each) => each.Default && each.Port === port)
+  const Name = namespacePortName(pod.metadata.namespace ?? '')
+  return [...ports.slice(0, MAX_PORTS - 1), { ...main, Name, Port: port, Default: true }]
 }
 
 /**
- * The tagged addresses (virtual IPs) by which the transparent proxies of downstream services recognize this service.
+ * The tagged addresses by which transparent proxies recognize the service. The ClusterIP of a flat pod is among them
+ * for servers that do not have KubernetesService records yet.
  */
-function taggedAddressesOf({ pod, options, found, port }: Instance): object {
+function taggedAddressesOf(instance: Instance, context: RegistrationContext): object {
+  const { pod, options, service, port, isNamespaced } = instance
   if (!options.transparentProxy) return {}
-  const { clusterIP, clusterIPs, ports } = found?.spec ?? {}
+  const hasVirtual = service !== undefined && !isNamespaced && !context.isServedOutside(service)
+  const { clusterIP, clusterIPs, ports } = (hasVirtual ? service.spec : undefined) ?? {}
   const tagged = (tag: string, Address: string | undefined, Port: number) =>
     Address && Address !== 'None' ? { [tag]: { Address, Port } } : {}
   const servicePort = ports?.[0]?.port ?? 0
@@ -178,7 +195,7 @@ function taggedAddressesOf({ pod, options, found, port }: Instance): object {
   }
 }
 
-function proxyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Instance): object {
+function envoyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Instance): object {
   const { podIP = '', podIPs = [] } = pod.status ?? {}
   const metricsAddress = formatHostPort(isIPv6(podIP) ? '::' : '0.0.0.0', metrics.port + index)
   const hasIPv6 = isIPv6(podIP) || podIPs.some(({ ip }) => isIPv6(ip))
@@ -188,43 +205,41 @@ function proxyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Inst
   }
 }
 
-/**
- * A client-only pod has no Service but still needs an identity: the name of its ServiceAccount, or of its first
- * container.
- */
-function clientOnlyName({ serviceAccountName = 'default', containers }: InjectablePod['spec']): string {
-  return serviceAccountName === 'default' ? (containers[0]?.name ?? '') : serviceAccountName
-}
-
 function registration(
   service: { readonly ID: string; readonly Service: string; readonly [field: string]: unknown },
-  { pod, options, name, found, isCalled }: Instance,
+  { pod, options, shortName, service: found, problem, host, isNamespaced }: Instance,
 ): Registration {
   const { metadata, status } = pod
   const namespace = metadata.namespace ?? ''
-  const isHealthy = isCalled && isReady(pod) && metadata.deletionTimestamp === undefined
-  const problem = isCalled ? 'is not ready' : `is not selected by any Service, so it receives no traffic for "${name}"`
   const node = nodeOf(pod)
+  // Servers and the controller act on these keys, so a pod's annotations must not set them.
+  const { [POD_HOSTNAME_META]: _host, [POD_UID_META]: _uid, [NAMESPACED_POD_META]: _mark, ...meta } = options.meta
   return {
     Node: node,
     Address: status?.hostIP ?? '',
     NodeMeta: { 'external-source': 'kubernetes', 'synthetic-node': 'true' },
-    SkipNodeUpdate: false,
     Service: {
       ...service,
       Address: status?.podIP ?? '',
       Tags: options.tags,
       Meta: {
-        ...options.meta,
-        ...{ 'pod-name': metadata.name, 'k8s-namespace': namespace, 'k8s-service-name': found?.metadata.name ?? name },
+        ...meta,
+        ...{
+          'pod-name': metadata.name,
+          'k8s-namespace': namespace,
+          'k8s-service-name': found?.metadata.name ?? shortName,
+        },
         ...{ 'managed-by': POD_MANAGED_BY, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
-        ...(metadata.uid ? { 'pod-uid': metadata.uid } : {}),
+        ...(metadata.uid ? { [POD_UID_META]: metadata.uid } : {}),
+        ...(host === '' ? {} : { [POD_HOSTNAME_META]: host }),
+        ...(isNamespaced ? { [NAMESPACED_POD_META]: 'true' } : {}),
       },
     },
     Check: {
       ...{ Node: node, CheckID: `${namespace}/${service.ID}`, Name: CHECK, Type: 'kubernetes-readiness' },
-      Status: isHealthy ? 'passing' : 'critical',
-      Output: isHealthy ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
+      Status: problem === undefined ? 'passing' : 'critical',
+      Output:
+        problem === undefined ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
       ServiceID: service.ID,
     },
   }

@@ -1,7 +1,7 @@
 /**
- * Registers injected pods in the catalog. Runs on the leader.
+ * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
-import { foldCase, messageOf } from '#base'
+import { messageOf } from '#base'
 import type { HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -10,34 +10,28 @@ import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import type { InjectablePod } from '../injection/pods.ts'
+import { ClusterModel, type ServiceNamespaces } from './cluster-model.ts'
 import { LoginPermissions } from './login-permissions.ts'
-import {
-  belongsToOtherRelease,
-  type PodRegistrationSettings,
-  registrationRejectionReason,
-  SYSTEM_SERVICES,
-} from './pod-authorization.ts'
+import { DEFAULT_RELEASE, type PodRegistrationSettings } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
-import { PodEvents } from './pod-events.ts'
-import { type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
+import { registrationsOf } from './pod-instances.ts'
+import { RecordCatalog } from './record-catalog.ts'
+import { RegistrationEvents } from './registration-events.ts'
+import {
+  ENDPOINT_SLICES,
+  type MeshPod,
+  trimEndpointSlice,
+  trimPod,
+  trimService,
+  trimServiceAccount,
+} from './trimmed-objects.ts'
+
+export type { ServiceNamespaces }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
-
-/** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
-const DEFAULT_RELEASE: PodRegistrationSettings = {
-  name: 'consul',
-  namespace: 'consul',
-  reservedNames: SYSTEM_SERVICES,
-  login: undefined,
-}
-
-/** A pod's registrations, or the error that prevents them. */
-interface PodOutcome {
-  readonly registrations: readonly Registration[]
-  readonly problem?: unknown
-}
+/** A page of pods is held three times while it is parsed, so it is smaller than the default. */
+const PODS_PER_PAGE = 200
 
 /**
  * Registers a Helm release's injected pods in the catalog. Each pod is registered only under the service names that the
@@ -47,19 +41,23 @@ export class PodRegistrations {
   readonly #settings: InjectionSettings
   readonly #release: PodRegistrationSettings
   readonly #dependencies: InformerDependencies
-  readonly #pods: Informer<InjectablePod>
-  readonly #services: Informer<SelectingService>
-  /** `#accounts` and `#permissions` are undefined without ACLs. */
-  readonly #accounts: Informer<KubeObject> | undefined
+  readonly #onChange: () => void
+  readonly #model: ClusterModel
+  readonly #pods: Informer<MeshPod>
+  readonly #informers: readonly { readonly ready: Promise<void> }[]
+  readonly #catalog: PodCatalog
+  readonly #records = new RecordCatalog()
+  readonly #podEvents: RegistrationEvents
+  readonly #serviceEvents: RegistrationEvents
+  /** The pods (by UID) and Services (by `namespace/name`) whose desired state is not known to be on the servers. */
+  readonly #pendingPods = new Set<string>()
+  readonly #pendingServices = new Set<string>()
+  /** Undefined without ACLs. */
   #permissions: LoginPermissions | undefined
-  /** ServiceAccounts by namespace and name. Includes deleted ServiceAccounts that running pods still use. */
-  #knownAccounts: ReadonlyMap<string, KubeObject> = new Map()
-  readonly #events: PodEvents
-  #catalog: PodCatalog | undefined
-  #readMs = 0
-  /** Memoizes the outcome per pod. Invalidated when Services, ServiceAccounts or permissions change. */
-  #outcomeOf: ((pod: InjectablePod) => PodOutcome) | undefined
-  #namespaces: ServiceNamespaces | undefined
+  #readMs: number | undefined
+  #isPlanned = false
+  /** Why the records could not be read; they are read again in the next run. */
+  #recordsError: unknown
 
   constructor(
     settings: InjectionSettings,
@@ -70,14 +68,37 @@ export class PodRegistrations {
     this.#settings = settings
     this.#release = release
     this.#dependencies = dependencies
-    this.#events = new PodEvents(dependencies)
-    this.#pods = new Informer({ resource: PODS, labelSelector: INJECTED_PODS_SELECTOR, onChange }, dependencies)
-    const invalidate = () => {
-      this.#outcomeOf = undefined
-      onChange()
+    this.#onChange = onChange
+    this.#catalog = new PodCatalog(release.name)
+    this.#podEvents = new RegistrationEvents(PODS, dependencies)
+    this.#serviceEvents = new RegistrationEvents(SERVICES, dependencies)
+    const model = new ClusterModel(settings, release)
+    this.#model = model
+    this.#pods = new Informer<MeshPod>(
+      {
+        resource: PODS,
+        labelSelector: INJECTED_PODS_SELECTOR,
+        pageSize: PODS_PER_PAGE,
+        trim: trimPod,
+        onObject: model.onPod,
+        onChange,
+      },
+      dependencies,
+    )
+    const inMesh = {
+      onChange,
+      filter: ({ metadata }: KubeObject) => isNamespaceAllowed(metadata.namespace ?? '', settings),
     }
-    this.#services = new Informer({ resource: SERVICES, onChange: invalidate }, dependencies)
-    this.#accounts = release.login && new Informer({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
+    const accounts = { ...inMesh, resource: SERVICE_ACCOUNTS, trim: trimServiceAccount, onObject: model.onAccount }
+    this.#informers = [
+      this.#pods,
+      new Informer({ ...inMesh, resource: SERVICES, trim: trimService, onObject: model.onService }, dependencies),
+      new Informer(
+        { ...inMesh, resource: ENDPOINT_SLICES, trim: trimEndpointSlice, onObject: model.onSlice },
+        dependencies,
+      ),
+      ...(release.login ? [new Informer(accounts, dependencies)] : []),
+    ]
   }
 
   /**
@@ -85,42 +106,47 @@ export class PodRegistrations {
    * Undefined until the pods have been processed.
    */
   get namespaces(): ServiceNamespaces | undefined {
-    return this.#namespaces
+    return this.#isPlanned ? this.#model.namespaces : undefined
+  }
+
+  /** The cached injected pods, trimmed. The cache may lag behind the cluster. */
+  async pods(): Promise<readonly MeshPod[]> {
+    await this.#pods.ready
+    return this.#pods.all
   }
 
   /**
-   * Reconciles the catalog with the pods.
-   * @throws POD_REFUSED; errors from reaching the servers
+   * Reconciles the catalog with the pods and Services.
+   * @throws POD_REFUSED, after all other pods have been written; errors from reaching the servers
    */
   async reconcile(client: HttpClient): Promise<void> {
-    await Promise.all([this.#pods.ready, this.#services.ready, this.#accounts?.ready])
-    const catalog = await this.#read(client)
-    const pods = this.#pods.all
-    catalog.ids.retainOnly(new Set(pods.map(({ metadata }) => metadata.uid ?? '')))
-    this.#outcomeOf ??= this.#createAuthorizer(catalog)
-    const outcomeOf = this.#outcomeOf
-    const registrations = pods.flatMap((pod) => outcomeOf(pod).registrations)
-    const namespaces = namespacesOf(registrations)
-    // A service that temporarily has no pods retains its namespaces, because its routes may fail over to another
-    // datacenter.
-    for (const [name, before] of this.#namespaces ?? []) {
-      if (namespaces.has(name)) continue
-      const left = [...before].filter((namespace) => this.#services.get(name, namespace) !== undefined)
-      if (left.length > 0) namespaces.set(name, new Set(left))
-    }
-    this.#namespaces = namespaces
+    await Promise.all(this.#informers.map(({ ready }) => ready))
+    await this.#read(client)
+    this.#plan()
     try {
-      await catalog.reconcile(client, registrations)
+      // Pods come first, because a record may refer to their named ports.
+      const refused = await this.#writePods(client)
+      if (this.#recordsError !== undefined) throw this.#recordsError
+      const [rejection] = await this.#records.write(
+        client,
+        this.#pendingServices,
+        (key) => this.#model.outcomeOf(key).records,
+      )
+      if (rejection !== undefined) throw rejection.error
+      if (this.#model.dropUnusedPorts()) this.#onChange()
+      if (refused !== undefined) throw refused
     } finally {
-      await this.#events.report(new Map(pods.map((pod) => [pod, outcomeOf(pod).problem])))
+      await Promise.all([this.#podEvents.report(), this.#serviceEvents.report()])
     }
   }
 
-  async #read(client: HttpClient): Promise<PodCatalog> {
+  async #read(client: HttpClient): Promise<void> {
     const { clock, log } = this.#dependencies
-    const { name, login } = this.#release
+    const { login } = this.#release
     const nowMs = clock.nowMs()
-    if (this.#catalog !== undefined && nowMs - this.#readMs < CATALOG_RESYNC_MS) return this.#catalog
+    const isDue = this.#readMs === undefined || nowMs - this.#readMs >= CATALOG_RESYNC_MS
+    if (isDue || this.#recordsError !== undefined) await this.#readRecords(client)
+    if (!isDue) return
     try {
       this.#permissions = login && (await LoginPermissions.read(login, this.#permissions))
     } catch (error) {
@@ -129,67 +155,74 @@ export class PodRegistrations {
         error: messageOf(error),
       })
     }
-    this.#catalog = await PodCatalog.read(client, name, this.#catalog)
+    for (const uid of await this.#catalog.read(client)) this.#pendingPods.add(uid)
     this.#readMs = nowMs
-    this.#outcomeOf = undefined
-    return this.#catalog
+    this.#model.pruneAccounts()
+    this.#podEvents.renew()
+    this.#serviceEvents.renew()
   }
 
-  /**
-   * Returns the ServiceAccounts, including deleted ones that pods still run as. Such a pod still has its ACL token, so
-   * the pod may still register as the service named in the deleted account's `service-name` annotation.
-   */
-  #accountsInUse(): Iterable<KubeObject> {
-    if (this.#accounts === undefined) return []
-    const known = new Map(this.#accounts.all.map((each) => [`${each.metadata.namespace}/${each.metadata.name}`, each]))
-    for (const { metadata, spec } of this.#pods.all) {
-      const key = `${metadata.namespace}/${spec.serviceAccountName}`
-      const account = known.get(key) ?? this.#knownAccounts.get(key)
-      if (account !== undefined) known.set(key, account)
-    }
-    this.#knownAccounts = known
-    return known.values()
-  }
-
-  #createAuthorizer({ ids }: PodCatalog): (pod: InjectablePod) => PodOutcome {
-    const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? ''
-    const isInMesh = (object: KubeObject) => isNamespaceAllowed(namespaceOf(object), this.#settings)
-    const registrar = registrarOf(this.#services.all.filter(isInMesh), this.#settings, ids.idOf)
-    const accounts = Map.groupBy(this.#accountsInUse(), namespaceOf)
-    const rights = this.#permissions
-    const decide = (pod: InjectablePod): PodOutcome => {
-      if (belongsToOtherRelease(pod, this.#release)) return { registrations: [] }
-      try {
-        if (!isInMesh(pod)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace: namespaceOf(pod) })
-        const registrations = registrar(pod)
-        const names = registrations.filter(isApplication).map(({ Service }) => Service.Service)
-        const logins = rights && { rights, accounts: accounts.get(namespaceOf(pod)) ?? [] }
-        const reason = registrationRejectionReason(pod, names, this.#release, logins)
-        if (reason !== undefined) throw kubernetesError('POD_SERVICE_DENIED', { reason })
-        return { registrations }
-      } catch (problem) {
-        return { registrations: [], problem }
-      }
-    }
-    const outcomes = new WeakMap<InjectablePod, PodOutcome>()
-    return (pod) => {
-      const outcome = outcomes.get(pod) ?? decide(pod)
-      outcomes.set(pod, outcome)
-      return outcome
+  /** Never throws, because pods can be registered without records. */
+  async #readRecords(client: HttpClient): Promise<void> {
+    try {
+      const wasKnown = this.#records.isKnown
+      this.#model.touchServices(await this.#records.read(client))
+      // Servers of an earlier release may have answered in between, so no cached result can be trusted.
+      if (!wasKnown && this.#records.isKnown) this.#model.touchServices(this.#model.services.keys())
+      this.#recordsError = undefined
+    } catch (error) {
+      this.#recordsError = error
     }
   }
-}
 
-/** Maps a case-folded service name to the namespaces of the service's pods. */
-export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
-
-const isApplication = ({ Service }: Registration): boolean => Service['Kind'] === undefined
-
-function namespacesOf(registrations: readonly Registration[]): Map<string, ReadonlySet<string>> {
-  const namespaces = new Map<string, Set<string>>()
-  for (const { Service } of registrations.filter(isApplication)) {
-    const name = foldCase(Service.Service)
-    namespaces.set(name, (namespaces.get(name) ?? new Set<string>()).add(Service.Meta['k8s-namespace'] ?? ''))
+  #plan(): void {
+    const model = this.#model
+    const { pods, services } = model.update({
+      rights: this.#permissions,
+      flatNamesOf: this.#catalog.flatNamesOf,
+      recordsOf: this.#records.recordsOf,
+    })
+    this.#isPlanned = true
+    for (const uid of pods) this.#pendingPods.add(uid)
+    for (const key of services) {
+      this.#pendingServices.add(key)
+      this.#serviceEvents.set(key, model.services.get(key)?.metadata, model.outcomeOf(key).problem)
+    }
   }
-  return namespaces
+
+  /** @returns POD_REFUSED for the first pod that the servers rejected */
+  async #writePods(client: HttpClient): Promise<Error | undefined> {
+    const model = this.#model
+    const { isShared, isServedOutside } = model
+    const context = { settings: this.#settings, idOf: this.#catalog.ids.idOf, isShared, isServedOutside }
+    const pending = this.#pendingPods
+    const uids = [...pending]
+    const report = (uid: string, error?: Error) =>
+      this.#podEvents.set(uid, model.planOf(uid)?.pod.metadata, error ?? model.planOf(uid)?.warning)
+    try {
+      const rejections = await this.#catalog.write(
+        client,
+        pending,
+        (uid) => model.planOf(uid) === undefined,
+        (uid) => {
+          const plan = model.planOf(uid)
+          return plan ? registrationsOf(plan, context) : []
+        },
+      )
+      const errors = rejections.map(({ item: uid, error }) => {
+        const refused = kubernetesError('POD_REFUSED', {
+          id: model.planOf(uid)?.pod.metadata.name ?? uid,
+          reason: messageOf(error),
+        })
+        report(uid, refused)
+        // A run stops after many rejections, so rejected pods wait behind the others.
+        pending.delete(uid)
+        pending.add(uid)
+        return refused
+      })
+      return errors[0]
+    } finally {
+      for (const uid of uids) if (!pending.has(uid)) report(uid)
+    }
+  }
 }

@@ -44,6 +44,7 @@ const RELEASE = ControllerSettings.fromJson(
 interface PodExtras {
   /** The annotation `connect-service`. */
   readonly services?: string
+  readonly upstreams?: string
   /** The servers that the pod was injected for. */
   readonly servers?: string
 }
@@ -75,14 +76,18 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     namespacesOf: (service: string) => [...(pods.namespaces?.get(service) ?? [])],
     removeAccount: (namespace: string, name: string) => kube.delete(`/api/v1/serviceaccounts/${namespace}.${name}`),
     pod(namespace: string, name: string, account = name, podIP = '10.1.0.1', extras: PodExtras = {}) {
-      const { services = '', servers = 'consul-server.consul.svc' } = extras
+      const { services = '', upstreams = '', servers = 'consul-server.consul.svc' } = extras
       const ports = services.split(',').map((_, index) => 8080 + index)
       const named = { [`${PREFIX}connect-service`]: services, [INJECTION_KEYS.servicePort]: ports.join() }
       const initContainers = [{ name: INIT_CONTAINER, command: ['hanse', `-http-addr=https://${servers}:8501`] }]
       kube.put(`/api/v1/pods/${namespace}.${name}`, {
         metadata: {
           ...{ name, namespace, labels: { app: account, [INJECTION_KEYS.status]: 'injected' } },
-          annotations: { [INJECTION_KEYS.status]: 'injected', ...named },
+          annotations: {
+            [INJECTION_KEYS.status]: 'injected',
+            [`${PREFIX}connect-service-upstreams`]: upstreams,
+            ...named,
+          },
         },
         spec: { nodeName: 'n1', serviceAccountName: account, initContainers, containers: [{ name: 'main' }] },
         status: { podIP, hostIP: '10.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
@@ -153,8 +158,8 @@ test('a pod that the servers reject does not block registering or deregistering 
   const { pod, remove, keep, expect } = await cluster(context)
   pod('shop', 'old')
   await expect('old-old old shop')
-  // 0.0.0.0 is not a valid service address. There are more bad pods than concurrent writes.
-  for (let count = 0; count < 20; count++) pod('shop', `bad-${count}`, 'bad', '0.0.0.0')
+  // Envoy cannot listen on one port for two upstreams. There are more bad pods than concurrent writes.
+  for (let count = 0; count < 20; count++) pod('shop', `bad-${count}`, 'bad', '10.1.0.1', { upstreams: 'a:1,b:1' })
   pod('shop', 'new')
   remove('shop', 'old')
   await expect('new-new new shop')

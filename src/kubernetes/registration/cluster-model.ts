@@ -1,0 +1,343 @@
+/**
+ * The desired registrations and records of a cluster, updated incrementally. No I/O.
+ *
+ * The informers report changed objects, and update() replans only the pods and Services that depend on them. The cost
+ * of a pod's change therefore grows with the size of its Services, and not with the size of the cluster.
+ */
+import { foldCase } from '#base'
+import type { KubernetesService } from '#codec'
+import { splitQualifiedName } from '#mesh'
+import type { KubeObject } from '../api/kube-api.ts'
+import { kubernetesError } from '../errors.ts'
+import { Annotations } from '../injection/annotations.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import {
+  belongsToOtherRelease,
+  type NamespaceLogins,
+  type PodRegistrationSettings,
+  podNameRules,
+} from './pod-authorization.ts'
+import { accountNameOf } from './pod-names.ts'
+import { isRegistrable, type PodPlan, planPod } from './pod-plan.ts'
+import { endpointKeysOf, hasSelector, ServiceIndex, serviceKeyOf } from './service-index.ts'
+import { NO_RECORDS, type ServiceOutcome, serviceOutcome } from './service-records.ts'
+import { SetMap } from './set-map.ts'
+import { addressesOf, type EndpointSlice, keyOf, type MeshPod, type SelectingService } from './trimmed-objects.ts'
+
+/** Maps a case-folded service name to the namespaces of the service's pods. */
+export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
+
+/** What update() needs to know about the servers. */
+export interface ServerState {
+  /** Undefined without ACLs. */
+  readonly rights: NamespaceLogins['rights'] | undefined
+  /** The flat names under which the catalog has a pod that is not namespaced. */
+  flatNamesOf(uid: string): readonly string[]
+  /** @param key - `namespace/name` of a Service */
+  recordsOf(key: string): readonly KubernetesService[]
+}
+
+/** The pods (by UID) and the Services (by `namespace/name`) whose desired state may have changed. */
+export interface ModelChanges {
+  readonly pods: ReadonlySet<string>
+  readonly services: ReadonlySet<string>
+}
+
+const uidOf = ({ metadata }: MeshPod): string => metadata.uid ?? ''
+const NO_ACCOUNTS: ReadonlyMap<string, KubeObject> = new Map()
+
+export class ClusterModel {
+  readonly services = new ServiceIndex()
+  readonly #settings: InjectionSettings
+  readonly #release: PodRegistrationSettings
+  readonly #pods = new Map<string, MeshPod>()
+  /** Pod UIDs by `namespace/address`. */
+  readonly #podsByAddress = new Map<string, string>()
+  /** By pod UID. The `warning` of a plan without instances says why the pod is rejected. */
+  readonly #plans = new Map<string, PodPlan>()
+  readonly #members = new SetMap<PodPlan>()
+  /** For each case-folded service name, the plans that have it, by namespace. */
+  readonly #holders = new Map<string, SetMap<PodPlan>>()
+  /** The names whose pods have a named port for their namespace. */
+  readonly #shared = new Set<string>()
+  readonly #noLongerShared = new Set<string>()
+  readonly #outcomes = new Map<string, ServiceOutcome>()
+  readonly #servicesByName = new SetMap<string>()
+  /** ServiceAccounts by namespace and name. Includes deleted ServiceAccounts that running pods still use. */
+  readonly #accounts = new Map<string, Map<string, KubeObject>>()
+  readonly #deletedAccounts = new Set<KubeObject>()
+  #rights: ServerState['rights']
+  #namespaces: ServiceNamespaces = new Map()
+  #areNamespacesStale = false
+
+  #stalePods = new Set<string>()
+  #staleServices = new Set<string>()
+  /** Old and new versions of the Services and ServiceAccounts that changed since the last update. */
+  #changedServices: SelectingService[] = []
+  readonly #changedAccounts = new Set<string>()
+
+  constructor(settings: InjectionSettings, release: PodRegistrationSettings) {
+    this.#settings = settings
+    this.#release = release
+  }
+
+  readonly onPod = (now: MeshPod | undefined, before: MeshPod | undefined): void => {
+    const addressKeys = (pod: MeshPod) => addressesOf(pod).map((address) => `${pod.metadata.namespace}/${address}`)
+    if (before !== undefined) {
+      this.#pods.delete(uidOf(before))
+      this.#stalePods.add(uidOf(before))
+      for (const key of addressKeys(before))
+        if (this.#podsByAddress.get(key) === uidOf(before)) this.#podsByAddress.delete(key)
+    }
+    if (now === undefined) return
+    this.#pods.set(uidOf(now), now)
+    this.#stalePods.add(uidOf(now))
+    if (isRegistrable(now)) for (const key of addressKeys(now)) this.#podsByAddress.set(key, uidOf(now))
+  }
+
+  readonly onService = (now: SelectingService | undefined, before: SelectingService | undefined): void => {
+    if (before !== undefined) this.services.delete(before)
+    if (now !== undefined) this.services.add(now)
+    else this.#areNamespacesStale = true
+    for (const service of [before, now]) {
+      if (service === undefined) continue
+      this.#changedServices.push(service)
+      this.#staleServices.add(keyOf(service))
+      if (!hasSelector(service)) for (const slice of this.services.slicesOf(keyOf(service))) this.#touchListed(slice)
+    }
+  }
+
+  readonly onSlice = (now: EndpointSlice | undefined, before: EndpointSlice | undefined): void => {
+    if (before !== undefined) this.services.deleteSlice(before)
+    if (now !== undefined) this.services.addSlice(now)
+    for (const slice of [before, now]) {
+      const service = slice && this.services.get(serviceKeyOf(slice))
+      if (slice === undefined || service === undefined) continue
+      this.#staleServices.add(keyOf(service))
+      if (!hasSelector(service)) this.#touchListed(slice)
+    }
+  }
+
+  readonly onAccount = (now: KubeObject | undefined, before: KubeObject | undefined): void => {
+    // A pod keeps its ACL token, so it may keep the name in a deleted account's `service-name` annotation.
+    if (now === undefined) return void (before && this.#deletedAccounts.add(before))
+    const { namespace = '', name } = now.metadata
+    this.#accounts.set(namespace, (this.#accounts.get(namespace) ?? new Map()).set(name, now))
+    this.#changedAccounts.add(keyOf(now))
+  }
+
+  #touchListed(slice: EndpointSlice): void {
+    for (const key of endpointKeysOf(slice)) {
+      const uid = this.#podsByAddress.get(key)
+      if (uid !== undefined) this.#stalePods.add(uid)
+    }
+  }
+
+  /** Undefined for a deleted pod. */
+  planOf(uid: string): PodPlan | undefined {
+    return this.#plans.get(uid)
+  }
+
+  outcomeOf(key: string): ServiceOutcome {
+    return this.#outcomes.get(key) ?? NO_RECORDS
+  }
+
+  readonly isShared = (name: string): boolean => this.#shared.has(foldCase(name))
+
+  readonly isServedOutside = (service: SelectingService): boolean => this.outcomeOf(keyOf(service)).isServedOutside
+
+  /** Makes the next update() rebuild the records of these Services. */
+  touchServices(keys: Iterable<string>): void {
+    for (const key of keys) this.#staleServices.add(key)
+  }
+
+  /**
+   * Takes the namespace ports off the pods whose name is no longer shared. Call this once no stored record refers to
+   * those ports.
+   *
+   * @returns whether another update() is needed
+   */
+  dropUnusedPorts(): boolean {
+    const names = [...this.#noLongerShared]
+    this.#noLongerShared.clear()
+    for (const name of names) {
+      this.#shared.delete(name)
+      for (const plan of this.#holdersOf(name)) this.#stalePods.add(uidOf(plan.pod))
+    }
+    return names.length > 0
+  }
+
+  /** Forgets the deleted ServiceAccounts that no pod uses. This reads all pods, so it belongs in the resync. */
+  pruneAccounts(): void {
+    if (this.#deletedAccounts.size === 0) return
+    const used = new Set([...this.#pods.values()].map((pod) => `${pod.metadata.namespace}/${accountNameOf(pod)}`))
+    for (const account of this.#deletedAccounts) {
+      const { namespace = '', name } = account.metadata
+      const accounts = this.#accounts.get(namespace)
+      const isCurrent = accounts?.get(name) === account
+      if (isCurrent && used.has(keyOf(account))) continue
+      this.#deletedAccounts.delete(account)
+      if (!isCurrent) continue
+      accounts.delete(name)
+      if (accounts.size === 0) this.#accounts.delete(namespace)
+      this.#changedAccounts.add(keyOf(account))
+    }
+  }
+
+  /** The result is a new object only if it may have changed. */
+  get namespaces(): ServiceNamespaces {
+    return this.#namespaces
+  }
+
+  #updateNamespaces(): void {
+    const namespaces = new Map([...this.#holders].map(([name, plans]) => [name, new Set(plans.keys())]))
+    // A service that temporarily has no pods retains its namespaces, because its routes may fail over to another
+    // datacenter.
+    for (const [name, before] of this.#namespaces) {
+      if (namespaces.has(name)) continue
+      const shortName = this.#settings.qualifiedNames ? splitQualifiedName(name).name : name
+      const left = [...before].filter((namespace) => this.services.has(namespace, shortName))
+      if (left.length > 0) namespaces.set(name, new Set(left))
+    }
+    this.#areNamespacesStale = false
+    this.#namespaces = namespaces
+  }
+
+  update(servers: ServerState): ModelChanges {
+    this.#findAffectedPods(servers.rights !== this.#rights)
+    this.#rights = servers.rights
+    const [pods, services] = [this.#stalePods, this.#staleServices]
+    const namespacesBefore = new Map<string, string>()
+    for (const uid of pods) {
+      const [pod, before] = [this.#pods.get(uid), this.#plans.get(uid)]
+      const now = pod && this.#plan(pod, servers)
+      for (const { name } of [...(before?.instances ?? []), ...(now?.instances ?? [])]) {
+        if (!namespacesBefore.has(foldCase(name))) namespacesBefore.set(foldCase(name), this.#summaryOf(name))
+      }
+      if (before !== undefined) this.#index(before, 'delete')
+      if (now === undefined) this.#plans.delete(uid)
+      else {
+        this.#plans.set(uid, now)
+        this.#index(now, 'add')
+      }
+    }
+    for (const [name, before] of namespacesBefore) if (before !== this.#summaryOf(name)) this.#onNamespacesChanged(name)
+    for (const key of services) this.#rebuild(key, servers)
+    if (this.#areNamespacesStale) this.#updateNamespaces()
+    this.#stalePods = new Set()
+    this.#staleServices = new Set()
+    return { pods, services }
+  }
+
+  /** Services and ServiceAccounts change rarely, so one pass over the pods for each batch of changes is cheap enough. */
+  #findAffectedPods(isEveryPod: boolean): void {
+    if (!isEveryPod && this.#changedServices.length === 0 && this.#changedAccounts.size === 0) return
+    const changed = new ServiceIndex(this.#changedServices)
+    const namespaces = new Set(this.#changedServices.map(({ metadata }) => metadata.namespace))
+    const accountNamespaces = new Set([...this.#changedAccounts].map((key) => key.split('/')[0]))
+    for (const [uid, { pod, instances }] of this.#plans) {
+      const { namespace, annotations } = pod.metadata
+      // These pods' names and health depend on which Services exist, and not only on those that select them.
+      const dependsOnNames = () =>
+        instances.length === 0 || instances.some(({ memberships }) => memberships.length === 0)
+      const isAffected =
+        isEveryPod ||
+        (namespaces.has(namespace) && (dependsOnNames() || changed.selecting(pod).length > 0)) ||
+        instances.some(({ name }) => changed.hasAnywhere(name)) ||
+        this.#changedAccounts.has(`${namespace}/${accountNameOf(pod)}`) ||
+        (accountNamespaces.has(namespace) && new Annotations(annotations).words('connect-service').length > 1)
+      if (isAffected) this.#stalePods.add(uid)
+    }
+    this.#changedServices = []
+    this.#changedAccounts.clear()
+  }
+
+  #plan(pod: MeshPod, { rights, flatNamesOf }: ServerState): PodPlan {
+    const settings = this.#settings
+    const { namespace = '' } = pod.metadata
+    const none = { pod, isNamespaced: false, instances: [] }
+    if (belongsToOtherRelease(pod, this.#release)) return none
+    try {
+      if (!isNamespaceAllowed(namespace, settings)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace })
+      if (!isRegistrable(pod)) return none
+      // The earlier plan counts too, in case the servers have lost their data.
+      const before = this.#plans.get(uidOf(pod))
+      const planned = before?.isNamespaced === false ? before.instances.map(({ name }) => name) : []
+      const rules = podNameRules(pod, {
+        ...{ settings, reservedNames: this.#release.reservedNames },
+        logins: rights && { rights, accounts: this.#accounts.get(namespace) ?? NO_ACCOUNTS },
+        registeredNames: [...flatNamesOf(uidOf(pod)), ...planned],
+      })
+      return planPod(pod, { settings, services: this.services, rules })
+    } catch (warning) {
+      return { ...none, warning }
+    }
+  }
+
+  #index(plan: PodPlan, verb: 'add' | 'delete'): void {
+    for (const { name, memberships } of plan.instances) {
+      const holders = this.#holders.get(foldCase(name)) ?? new SetMap<PodPlan>()
+      holders[verb](plan.pod.metadata.namespace ?? '', plan)
+      if (holders.size === 0) this.#holders.delete(foldCase(name))
+      else this.#holders.set(foldCase(name), holders)
+      for (const { service } of memberships) {
+        this.#members[verb](keyOf(service), plan)
+        this.#staleServices.add(keyOf(service))
+      }
+    }
+  }
+
+  *#holdersOf(name: string): Iterable<PodPlan> {
+    const holders = this.#holders.get(name)
+    for (const namespace of holders?.keys() ?? []) yield* holders?.get(namespace) ?? []
+  }
+
+  /** The namespaces whose pods receive the traffic of a mesh service. */
+  readonly #calledNamespacesOf = (name: string): readonly string[] => {
+    const folded = foldCase(name)
+    const holders = this.#holders.get(folded)
+    const isCalled = ({ instances }: PodPlan) =>
+      instances.some((each) => each.isCalled && foldCase(each.name) === folded)
+    return [...(holders?.keys() ?? [])].filter((namespace) => {
+      for (const plan of holders?.get(namespace) ?? []) if (isCalled(plan)) return true
+      return false
+    })
+  }
+
+  #summaryOf(name: string): string {
+    const all = [...(this.#holders.get(foldCase(name))?.keys() ?? [])]
+    return `${all.sort()} ${this.#calledNamespacesOf(name).toSorted()}`
+  }
+
+  #onNamespacesChanged(name: string): void {
+    this.#areNamespacesStale = true
+    this.touchServices(this.#servicesByName.get(name))
+    if (this.#calledNamespacesOf(name).length < 2) {
+      if (this.#shared.has(name)) this.#noLongerShared.add(name)
+      return
+    }
+    this.#noLongerShared.delete(name)
+    if (this.#shared.has(name)) return
+    this.#shared.add(name)
+    for (const plan of this.#holdersOf(name)) this.#stalePods.add(uidOf(plan.pod))
+  }
+
+  #rebuild(key: string, servers: ServerState): void {
+    const service = this.services.get(key)
+    const before = this.outcomeOf(key)
+    const plans = this.#members.get(key)
+    const now =
+      service &&
+      serviceOutcome(service, {
+        ...{ settings: this.#settings, reservedNames: this.#release.reservedNames, plans },
+        ...{ slices: this.services.slicesOf(key), namespacesOf: this.#calledNamespacesOf },
+        before: before.records.length > 0 ? before.records : servers.recordsOf(key),
+      })
+    for (const name of before.names) this.#servicesByName.delete(name, key)
+    if (now === undefined) return void this.#outcomes.delete(key)
+    for (const name of now.names) this.#servicesByName.add(name, key)
+    this.#outcomes.set(key, now)
+    if (now.isServedOutside !== before.isServedOutside) for (const { pod } of plans) this.#stalePods.add(uidOf(pod))
+  }
+}

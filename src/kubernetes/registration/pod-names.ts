@@ -1,0 +1,78 @@
+/**
+ * Chooses the service names of a pod. No I/O.
+ */
+import { isHeadless, type Selection } from './service-index.ts'
+import type { MeshPod } from './trimmed-objects.ts'
+
+const MAX_NAME_LENGTH = 63
+const CLIENT_SUFFIX = '-client'
+
+export const accountNameOf = ({ spec }: MeshPod): string => spec.serviceAccountName || 'default'
+
+/** The name of the Deployment, CronJob, StatefulSet or other workload that created a pod, or else of the pod. */
+export function workloadNameOf({ metadata: { name, labels, ownerReferences } }: MeshPod): string {
+  const owner = ownerReferences?.find(({ controller }) => controller)
+  if (owner === undefined) return name
+  // A CronJob appends the scheduled time, in minutes since 1970, to the names of its Jobs.
+  if (owner.kind === 'Job') return owner.name.replace(/-\d{8}$/, '')
+  const suffix = `-${labels?.['pod-template-hash'] ?? labels?.['rollouts-pod-template-hash']}`
+  return owner.name.endsWith(suffix) ? owner.name.slice(0, -suffix.length) : owner.name
+}
+
+/** Turns the name of a Kubernetes object, which may be long and contain dots, into a DNS label. */
+export const asServiceName = (name: string): string =>
+  name
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]/g, '-')
+    .slice(0, MAX_NAME_LENGTH)
+    .replaceAll(/^-+|-+$/g, '')
+
+/**
+ * The Service that gives a namespaced pod its identity as a caller. Older Services win, so that a new Service does not
+ * affect running pods. Services without a selector come last, because operators move them between pods.
+ *
+ * @param selecting - oldest first
+ * @param account - the service name of the pod's ServiceAccount
+ */
+export function primarySelection(
+  pod: MeshPod,
+  selecting: readonly Selection[],
+  account: string,
+): Selection | undefined {
+  const named = (name: string) => selecting.find(({ service }) => service.metadata.name === name)
+  return (
+    named(account) ??
+    named(workloadNameOf(pod)) ??
+    selecting.find(({ service, listed }) => !listed && !isHeadless(service)) ??
+    selecting.find(({ listed }) => !listed) ??
+    selecting[0]
+  )
+}
+
+/**
+ * The name of a namespaced pod that no Service selects. A workload's name never gives it the identity of a Service.
+ *
+ * @param isTaken - whether the pod's namespace has a Service with this name
+ */
+export function clientOnlyName(pod: MeshPod, account: string, isTaken: (name: string) => boolean): string {
+  if (account !== 'default') return asServiceName(account)
+  const workload = asServiceName(workloadNameOf(pod))
+  const stem = workload.slice(0, MAX_NAME_LENGTH - CLIENT_SUFFIX.length - 8) + CLIENT_SUFFIX
+  let name = workload
+  for (let attempt = 1; isTaken(name); attempt++) name = attempt === 1 ? stem : `${stem}-${attempt}`
+  return name
+}
+
+/**
+ * The default name of a flat pod. If several Kubernetes Services select the pod, such as a headless and a regular
+ * Service, the Service named like the pod's ServiceAccount wins. If none has that name, the oldest Service wins, so
+ * that a new Service does not affect running pods. A client-only pod is named after its ServiceAccount, or after its
+ * first container.
+ *
+ * @param selecting - the Services with a selector that select the pod, oldest first
+ */
+export function flatNameOf(pod: MeshPod, selecting: readonly Selection[]): string {
+  const account = accountNameOf(pod)
+  const own = selecting.find(({ service }) => service.metadata.name === account) ?? selecting[0]
+  return own?.service.metadata.name ?? (account === 'default' ? (pod.spec.containers[0]?.name ?? '') : account)
+}

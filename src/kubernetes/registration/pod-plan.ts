@@ -1,0 +1,285 @@
+/**
+ * Decides which mesh services a pod offers, and on which ports. No I/O.
+ *
+ * A flat pod has one service for each Envoy. A namespaced pod also has one for each Kubernetes Service that selects it
+ * and, during a migration, its flat name. The controller, admission and `hanse k8s` all use planPod().
+ */
+import { foldCase } from '#base'
+import { qualifiedName } from '#mesh'
+import { isReady } from '../api/resources.ts'
+import { kubernetesError } from '../errors.ts'
+import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { type PodOptions, podOptions } from '../injection/pod-options.ts'
+import { type NameRules, podNameRules } from './pod-authorization.ts'
+import { clientOnlyName, flatNameOf, primarySelection } from './pod-names.ts'
+import { isHeadless, type Selection, type ServiceIndex } from './service-index.ts'
+import {
+  declaredPorts,
+  flatRoutesOf,
+  MAX_SERVICE_PORTS,
+  type PortRoute,
+  routesOf,
+  withMainTarget,
+  withPodPorts,
+} from './service-ports.ts'
+import type { MeshPod, SelectingService } from './trimmed-objects.ts'
+
+/** Maximum number of Services that lead to one pod. It keeps all of a pod's registrations within one transaction. */
+export const MAX_SERVICES_PER_POD = 16
+
+/** A pod's part in a Kubernetes Service. */
+export interface Membership {
+  readonly service: SelectingService
+  /** Whether `routes` belong to the pod's flat name. */
+  readonly isFlat: boolean
+  /** Whether the Service gives the instance its default port. False for the further Services of a flat pod. */
+  readonly isOwn: boolean
+  readonly routes: readonly PortRoute[]
+  /** Whether a headless Service publishes the pod's IP, and the sidecar receives the connections to it. */
+  readonly isDialedDirectly: boolean
+}
+
+/** One mesh service of a pod. */
+export interface PlannedInstance {
+  /** The name in the catalog. */
+  readonly name: string
+  /** The name without its namespace. */
+  readonly shortName: string
+  /** Index of the Envoy within the pod. */
+  readonly index: number
+  /** Whether the Envoy's own registration is another one. */
+  readonly isAdditional: boolean
+  /** The default port; 0 if there is none. */
+  readonly port: number
+  /** The Service that the instance stands for. */
+  readonly service: SelectingService | undefined
+  /** Whether the instance is meant to receive traffic at all. */
+  readonly isCalled: boolean
+  /** Why the instance receives no traffic now; undefined if it is healthy. */
+  readonly problem: string | undefined
+  /** The pod's host name, if the pod can be called individually. */
+  readonly host: string
+  readonly memberships: readonly Membership[]
+}
+
+export interface PodPlan {
+  readonly pod: MeshPod
+  readonly isNamespaced: boolean
+  /** Empty if the pod does not belong in the catalog. Each Envoy's primary instance precedes its additional ones. */
+  readonly instances: readonly PlannedInstance[]
+  /** A problem that affects only some of the pod's Services. */
+  readonly warning?: unknown
+}
+
+export interface PlanContext {
+  readonly settings: InjectionSettings
+  /** The Services of all namespaces that may join the mesh. */
+  readonly services: ServiceIndex
+  /** By default, the rules of a release with the chart's default names and without ACLs. */
+  readonly rules?: NameRules
+}
+
+/** The inputs for one pod. */
+interface Planning extends Required<PlanContext> {
+  readonly pod: MeshPod
+  readonly options: PodOptions
+  readonly selecting: readonly Selection[]
+}
+
+/** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
+export const isRegistrable = ({ metadata, status, spec }: MeshPod): boolean =>
+  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED_STATUS &&
+  status?.podIP !== undefined &&
+  spec.nodeName !== undefined &&
+  status.phase !== 'Succeeded' &&
+  status.phase !== 'Failed'
+
+/**
+ * Plans an injected pod, which need not be running yet.
+ *
+ * @throws ANNOTATION_INVALID, POD_SERVICE_DENIED, POD_NAME_DENIED
+ */
+export function planPod(pod: MeshPod, { settings, services, rules: given }: PlanContext): PodPlan {
+  // Namespace labels only matter at injection time.
+  const options = podOptions(pod, {}, settings)
+  const only = new Annotations(pod.metadata.annotations).text('kubernetes-service')
+  const selecting = services.selecting(pod).filter(({ service }) => only === '' || service.metadata.name === only)
+  const rules = given ?? podNameRules(pod, { settings })
+  const planning = { pod, options, selecting, settings, services, rules }
+  const isNamespaced = settings.qualifiedNames && options.isNamespaced
+  if (!isNamespaced) {
+    const flat = flatInstances(planning)
+    const denial = rules.flatDenial(flat.instances.map(({ name }) => name))
+    if (denial !== undefined) throw denial
+    return { pod, isNamespaced, ...flat }
+  }
+  const qualified = qualifiedInstances(planning)
+  if (settings.nameMigration === '') return { pod, isNamespaced, ...qualified }
+  const flat = flatInstances(planning).instances
+  // A pod that could not have run before the migration, such as one on the `default` ServiceAccount, has no flat name.
+  if (rules.flatDenial(flat.map(({ name }) => name)) !== undefined) return { pod, isNamespaced, ...qualified }
+  const instances = withFlatNames(qualified.instances, flat, settings.nameMigration === 'prepare')
+  return { pod, isNamespaced, ...qualified, instances }
+}
+
+type Planned = Pick<PodPlan, 'instances' | 'warning'>
+
+/** A terminating pod is unhealthy at once, so that callers stop sending requests before the pod stops responding. */
+function readinessProblem(pod: MeshPod, selection?: Selection): string | undefined {
+  const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isReady(pod)
+  const isServing = pod.metadata.deletionTimestamp === undefined && (selection?.listed?.isReady ?? isPublished)
+  return isServing ? undefined : 'is not ready'
+}
+
+/** A flat pod has an Envoy for each name in `connect-service`. A namespaced pod has one for all. */
+const envoyOf = ({ isNamespaced }: PodOptions, position: number) =>
+  isNamespaced ? { index: 0, isAdditional: position > 0 } : { index: position, isAdditional: false }
+
+const notSelected = (name: string): string => `is not selected by any Service, so it receives no traffic for "${name}"`
+
+/** Whether the pod's traffic redirection sends connections to these ports to the sidecar. */
+const isIntercepted = ({ transparentProxy, excluded }: PodOptions, routes: readonly PortRoute[]): boolean =>
+  transparentProxy && !routes.some(({ target }) => excluded.inboundPorts.includes(target))
+
+const leftOut = (selections: readonly Selection[], reason: string) =>
+  selections.length === 0
+    ? undefined
+    : kubernetesError('POD_SERVICES_LEFT_OUT', {
+        names: selections.map(({ service }) => service.metadata.name).join(', '),
+        reason,
+      })
+
+function flatInstances({ pod, options, selecting, services }: Planning): Planned {
+  // A Service without a selector never names a flat pod.
+  const naming = selecting.filter(({ listed }) => !listed)
+  const hasHeadless = selecting.some(({ service }) => isHeadless(service))
+  const skipped: Selection[] = []
+  const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedInstance => {
+    const name = annotated || flatNameOf(pod, naming)
+    const own = naming.find(({ service }) => service.metadata.name === name) ?? naming[0]
+    const port = declared || (own && routesOf(own, pod)[0]?.target) || 0
+    const memberships: Membership[] = []
+    let namedPorts = 0
+    // Callers reach a flat pod without transparent proxy through kube-proxy, as they do an excluded port.
+    for (const selection of options.transparentProxy ? new Set([...(own ? [own] : []), ...selecting]) : []) {
+      const isOwn = selection === own
+      const routes = flatRoutesOf(selection, pod, { defaultPort: port, isOwn })
+      if (!isOwn && !isIntercepted(options, routes)) continue
+      const count = routes.filter((route) => route.name !== '').length
+      if (namedPorts + count > MAX_SERVICE_PORTS) {
+        skipped.push(selection)
+        continue
+      }
+      namedPorts += count
+      const isDialedDirectly = hasHeadless && options.excluded.inboundPorts.length === 0
+      memberships.push({ service: selection.service, isFlat: true, isOwn, routes, isDialedDirectly })
+    }
+    // A pod that no Kubernetes Service selects, such as a Job's pod, may share a service's ServiceAccount and name.
+    // Such a pod must not receive that service's traffic.
+    const isCalled = own !== undefined || !services.hasAnywhere(name)
+    return {
+      ...{ name, shortName: name, ...envoyOf(options, index), port, service: own?.service, host: '', memberships },
+      ...{ isCalled, problem: isCalled ? readinessProblem(pod) : notSelected(name) },
+    }
+  })
+  return { instances, warning: leftOut(skipped, `the pod's Services have more than ${MAX_SERVICE_PORTS} ports`) }
+}
+
+function qualifiedInstances(planning: Planning): Planned {
+  const { pod, options, services, rules } = planning
+  const namespace = pod.metadata.namespace ?? ''
+  const isTaken = (name: string) => services.has(namespace, name)
+  // Anybody can create a Service with a reserved name, which must not deregister the pods that it selects.
+  const reserved = planning.selecting.filter(({ service }) =>
+    rules.isReserved(qualifiedName(namespace, service.metadata.name)),
+  )
+  const allowed = planning.selecting.filter((selection) => !reserved.includes(selection))
+  const named = (name: string) => allowed.find(({ service }) => service.metadata.name === name)
+  const preferred = primarySelection(pod, allowed, rules.accountService)
+  const names = options.services.map(
+    ({ name }) =>
+      foldCase(name) || preferred?.service.metadata.name || clientOnlyName(pod, rules.accountService, isTaken),
+  )
+  for (const name of names) {
+    const denial = rules.qualifiedDenial(name, named(name) === undefined && isTaken(name))
+    if (denial !== undefined) throw denial
+  }
+  const others = allowed.filter(({ service }) => !names.includes(service.metadata.name))
+  const room = Math.max(MAX_SERVICES_PER_POD - names.length, 0)
+  const hasOwnPort = new Annotations(pod.metadata.annotations).text('connect-service-port') !== ''
+  const selected = { ...planning, selecting: allowed }
+  const primaries = options.services.map(({ port }, index): PlannedInstance => {
+    const shortName = names[index] ?? ''
+    const own = named(shortName)
+    if (own !== undefined)
+      return { ...serviceInstance(own, selected, hasOwnPort ? port : 0), ...envoyOf(options, index) }
+    const name = qualifiedName(namespace, shortName)
+    const isCalled = preferred !== undefined || !isTaken(shortName)
+    return {
+      ...{ name, shortName, ...envoyOf(options, index), service: preferred?.service, host: '', memberships: [] },
+      port: hasOwnPort ? port : (preferred && routesOf(preferred, pod)[0]?.target) || port,
+      ...{ isCalled, problem: isCalled ? readinessProblem(pod) : notSelected(name) },
+    }
+  })
+  return {
+    instances: [...primaries, ...others.slice(0, room).map((selection) => serviceInstance(selection, selected, 0))],
+    warning:
+      leftOut(reserved, 'the name is reserved') ??
+      leftOut(others.slice(room), `a pod can belong to at most ${MAX_SERVICES_PER_POD} Services`),
+  }
+}
+
+/**
+ * The additional instance for a Service that selects a namespaced pod.
+ *
+ * @param mainTarget - overrides the target of the main port unless 0
+ */
+function serviceInstance(selection: Selection, planning: Planning, mainTarget: number): PlannedInstance {
+  const { pod, options, selecting } = planning
+  const { service } = selection
+  const { name, namespace = '' } = service.metadata
+  let routes = routesOf(selection, pod)
+  if (mainTarget > 0) routes = withMainTarget(routes, mainTarget)
+  if (isHeadless(service)) {
+    // Callers dial an excluded port without the mesh, and a port of another Service under that Service's intentions.
+    const { inboundPorts } = options.excluded
+    const ofOthers = selecting.flatMap((other) => (other === selection ? [] : routesOf(other, pod)))
+    const free = [mainTarget, ...declaredPorts(pod).map(({ containerPort }) => containerPort)].filter(
+      (port) => port > 0 && !inboundPorts.includes(port) && !ofOthers.some(({ target }) => target === port),
+    )
+    const kept = routes.filter(({ isMain, target }) => isMain || !inboundPorts.includes(target))
+    routes = withPodPorts(kept, free)
+  }
+  const isDialedDirectly = selecting.some((each) => isHeadless(each.service)) && isIntercepted(options, routes)
+  const hasPort = routes.length === 0 || routes.some(({ target }) => target > 0)
+  return {
+    ...{ name: qualifiedName(namespace, name), shortName: name, index: 0, isAdditional: true, service, isCalled: true },
+    port: routes.find(({ isMain }) => isMain)?.target ?? mainTarget,
+    problem: hasPort ? readinessProblem(pod, selection) : `has no port that the Service "${name}" targets`,
+    host: pod.spec.subdomain === name ? (pod.spec.hostname ?? '') : '',
+    memberships: [{ service, isFlat: false, isOwn: true, routes, isDialedDirectly }],
+  }
+}
+
+/** Adds the flat instances of a migration. In the `default` namespace, one instance may serve under both schemes. */
+function withFlatNames(
+  qualified: readonly PlannedInstance[],
+  flat: readonly PlannedInstance[],
+  isFlatPrimary: boolean,
+): readonly PlannedInstance[] {
+  const isSame = (a: PlannedInstance) => (b: PlannedInstance) => a.name === foldCase(b.name)
+  const merged = qualified.map((instance) => {
+    const twin = flat.find(isSame(instance))
+    return {
+      ...instance,
+      memberships: [...instance.memberships, ...(twin?.memberships ?? [])],
+      isAdditional: isFlatPrimary ? (twin?.isAdditional ?? true) : instance.isAdditional,
+    }
+  })
+  const own = flat.filter((instance) => !qualified.some((other) => isSame(other)(instance)))
+  return [
+    ...merged,
+    ...own.map((instance) => ({ ...instance, isAdditional: !isFlatPrimary || instance.isAdditional })),
+  ].sort((a, b) => Number(a.isAdditional) - Number(b.isAdditional))
+}

@@ -1,0 +1,120 @@
+/**
+ * Syncs KubernetesService records to the servers. Like the pods' instances, the records are cached between resyncs.
+ */
+import { clientError, type HttpClient, listOf } from '#client'
+import { KubernetesService } from '#codec'
+import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
+import type { Rejection } from './concurrent-writes.ts'
+
+const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
+/** Well below the servers' limit on a request body. */
+const MAX_BATCH_CHARACTERS = 256 * 1024
+
+/** The changes to the records of one Service. They are written together, so that its ClusterIP always has an owner. */
+interface Change {
+  readonly key: string
+  readonly records: readonly KubernetesService[]
+  readonly deleted: readonly string[]
+}
+
+/** The same text for equal records, whether a list is empty or null. */
+const textOf = (records: readonly KubernetesService[]): string =>
+  JSON.stringify(
+    records.toSorted((a, b) => (a.ID < b.ID ? -1 : 1)).map((record) => KubernetesService.toJson(record)),
+    (_, value) => (Array.isArray(value) && value.length === 0 ? null : value),
+  )
+
+export class RecordCatalog {
+  /** By `namespace/name` of the Service. Undefined while the records are not known. */
+  #stored: Map<string, readonly KubernetesService[]> | undefined
+  /** The Services whose last write has no known result, with the IDs that the servers may have. */
+  readonly #uncertain = new Map<string, readonly string[]>()
+
+  /** False until the records have been read, and while the servers run a release without records. */
+  get isKnown(): boolean {
+    return this.#stored !== undefined
+  }
+
+  readonly recordsOf = (key: string): readonly KubernetesService[] => this.#stored?.get(key) ?? []
+
+  /**
+   * @returns the Services whose records differ from the cache
+   * @throws the servers' errors
+   */
+  async read(client: HttpClient): Promise<readonly string[]> {
+    const records = await client.find(RECORDS)
+    const before = this.#stored ?? new Map<string, readonly KubernetesService[]>()
+    const now = records && Map.groupBy(records, ({ Namespace, Name }) => `${Namespace}/${Name}`)
+    this.#stored = now
+    this.#uncertain.clear()
+    if (now === undefined) return []
+    return [...new Set([...before.keys(), ...now.keys()])].filter(
+      (key) => textOf(before.get(key) ?? []) !== textOf(now.get(key) ?? []),
+    )
+  }
+
+  /**
+   * Writes the records of Services, and removes each Service from `pending` once it is written.
+   *
+   * @returns the Services that the servers rejected
+   * @throws errors from reaching the servers
+   */
+  async write(
+    client: HttpClient,
+    pending: Set<string>,
+    wantedOf: (key: string) => readonly KubernetesService[],
+  ): Promise<readonly Rejection<string>[]> {
+    if (!this.isKnown) return []
+    const changes: Change[] = []
+    for (const key of pending) {
+      const [stored, records] = [this.recordsOf(key), wantedOf(key)]
+      const ids = this.#uncertain.get(key) ?? stored.map(({ ID }) => ID)
+      if (!this.#uncertain.has(key) && textOf(stored) === textOf(records)) pending.delete(key)
+      else changes.push({ key, records, deleted: ids.filter((id) => !records.some(({ ID }) => ID === id)) })
+    }
+    const rejections: Rejection<string>[] = []
+    // Deletions come first, because Kubernetes reuses the ClusterIPs of deleted Services.
+    for (const batch of batchesOf(changes.sort((a, b) => a.records.length - b.records.length))) {
+      try {
+        await this.#put(client, batch)
+        for (const { key } of batch) pending.delete(key)
+      } catch (error) {
+        if (!clientError.is(error, 'API_STATUS')) throw error
+        // The records were validated, so a rejection concerns the servers and not one Service.
+        for (const { key } of batch) rejections.push({ item: key, error })
+      }
+    }
+    return rejections
+  }
+
+  async #put(client: HttpClient, batch: readonly Change[]): Promise<void> {
+    for (const { key, records, deleted } of batch)
+      this.#uncertain.set(key, [...deleted, ...records.map(({ ID }) => ID)])
+    const Put = batch.flatMap(({ records }) => records.map((record) => KubernetesService.toJson(record)))
+    await client.expect('PUT', RECORDS.path, { body: { Put, Delete: batch.flatMap(({ deleted }) => deleted) } })
+    for (const { key, records } of batch) {
+      this.#uncertain.delete(key)
+      if (records.length === 0) this.#stored?.delete(key)
+      else this.#stored?.set(key, records)
+    }
+  }
+}
+
+function* batchesOf(changes: readonly Change[]): Iterable<readonly Change[]> {
+  let batch: Change[] = []
+  let [operations, characters] = [0, 0]
+  for (const change of changes) {
+    const [count, size] = [change.records.length + change.deleted.length, textOf(change.records).length]
+    if (
+      batch.length > 0 &&
+      (operations + count > KUBERNETES_SERVICE_LIMITS.operations || characters + size > MAX_BATCH_CHARACTERS)
+    ) {
+      yield batch
+      ;[batch, operations, characters] = [[], 0, 0]
+    }
+    batch.push(change)
+    operations += count
+    characters += size
+  }
+  if (batch.length > 0) yield batch
+}

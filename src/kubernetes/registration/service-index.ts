@@ -1,0 +1,157 @@
+/**
+ * Finds the Kubernetes Services that select a pod, at a cost that does not grow with the number of Services. No I/O.
+ */
+import { foldCase } from '#base'
+import { Annotations } from '../injection/annotations.ts'
+import { SetMap } from './set-map.ts'
+import {
+  addressesOf,
+  type EndpointSlice,
+  keyOf,
+  type MeshPod,
+  SERVICE_NAME_LABEL,
+  type SelectingService,
+} from './trimmed-objects.ts'
+
+/** A Service that selects a pod. */
+export interface Selection {
+  readonly service: SelectingService
+  /** Set if the Service has no selector, and this EndpointSlice lists the pod. */
+  readonly listed?: { readonly slice: EndpointSlice; readonly isReady: boolean }
+}
+
+export const isHeadless = ({ spec }: SelectingService): boolean => spec?.clusterIP === 'None'
+
+/** Whether the mesh leaves a Service's traffic alone. */
+export const isIgnored = ({ metadata, spec }: SelectingService): boolean =>
+  spec?.type === 'ExternalName' || new Annotations(metadata.labels).text('service-ignore') === 'true'
+
+export const hasSelector = ({ spec }: SelectingService): boolean => Object.keys(spec?.selector ?? {}).length > 0
+
+/** The `namespace/name` of an EndpointSlice's Service. */
+export const serviceKeyOf = ({ metadata }: EndpointSlice): string =>
+  `${metadata.namespace ?? ''}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`
+
+/** `namespace/address` for each endpoint of a slice. */
+export const endpointKeysOf = ({ metadata, endpoints }: EndpointSlice): readonly string[] =>
+  (endpoints ?? []).flatMap(({ addresses }) => addresses.map((address) => `${metadata.namespace}/${address}`))
+
+const ageOf = ({ service: { metadata } }: Selection): string => `${metadata.creationTimestamp} ${metadata.name}`
+
+/** The values of some labels, as one key. Label names and values contain no spaces, and a missing label is `?`. */
+const valuesOf = (names: readonly string[], labels: Readonly<Record<string, string>> = {}): string =>
+  names.map((name) => (Object.hasOwn(labels, name) ? labels[name] : '?')).join(' ')
+
+/** The Services of one namespace whose selectors use the same label names. */
+interface SelectorGroup {
+  readonly names: readonly string[]
+  readonly byValues: SetMap<SelectingService>
+}
+
+export class ServiceIndex {
+  readonly #services = new Map<string, SelectingService>()
+  readonly #namespacesByName = new SetMap<string>()
+  readonly #groups = new Map<string, Map<string, SelectorGroup>>()
+  readonly #slices = new SetMap<EndpointSlice>()
+  /** The slices of Services without a selector, by `namespace/address`. */
+  readonly #listing = new SetMap<EndpointSlice>()
+
+  constructor(services: Iterable<SelectingService> = [], slices: Iterable<EndpointSlice> = []) {
+    for (const service of services) this.add(service)
+    for (const slice of slices) this.addSlice(slice)
+  }
+
+  /** @param key - `namespace/name` */
+  get(key: string): SelectingService | undefined {
+    return this.#services.get(key)
+  }
+
+  keys(): Iterable<string> {
+    return this.#services.keys()
+  }
+
+  /** Whether a namespace has a Service with this name. */
+  has(namespace: string, name: string): boolean {
+    return this.#services.has(`${namespace}/${foldCase(name)}`)
+  }
+
+  /** Whether any namespace has a Service with this name. */
+  hasAnywhere(name: string): boolean {
+    return this.#namespacesByName.get(name).size > 0
+  }
+
+  /** @param key - `namespace/name` of a Service */
+  slicesOf(key: string): ReadonlySet<EndpointSlice> {
+    return this.#slices.get(key)
+  }
+
+  add(service: SelectingService): void {
+    const { namespace = '', name } = service.metadata
+    this.#services.set(keyOf(service), service)
+    this.#namespacesByName.add(name, namespace)
+    const names = Object.keys(service.spec?.selector ?? {}).sort()
+    if (names.length === 0) {
+      for (const slice of this.slicesOf(keyOf(service))) this.#list(slice)
+      return
+    }
+    const groups = this.#groups.get(namespace) ?? new Map<string, SelectorGroup>()
+    const group = groups.get(names.join()) ?? { names, byValues: new SetMap() }
+    this.#groups.set(namespace, groups.set(names.join(), group))
+    group.byValues.add(valuesOf(names, service.spec?.selector), service)
+  }
+
+  delete(service: SelectingService): void {
+    const { namespace = '', name } = service.metadata
+    this.#services.delete(keyOf(service))
+    this.#namespacesByName.delete(name, namespace)
+    for (const slice of this.slicesOf(keyOf(service))) this.#unlist(slice)
+    const names = Object.keys(service.spec?.selector ?? {}).sort()
+    const groups = this.#groups.get(namespace)
+    const group = groups?.get(names.join())
+    group?.byValues.delete(valuesOf(names, service.spec?.selector), service)
+    if (group?.byValues.size === 0) groups?.delete(names.join())
+    if (groups?.size === 0) this.#groups.delete(namespace)
+  }
+
+  addSlice(slice: EndpointSlice): void {
+    this.#slices.add(serviceKeyOf(slice), slice)
+    const service = this.get(serviceKeyOf(slice))
+    if (service !== undefined && !hasSelector(service)) this.#list(slice)
+  }
+
+  deleteSlice(slice: EndpointSlice): void {
+    this.#slices.delete(serviceKeyOf(slice), slice)
+    this.#unlist(slice)
+  }
+
+  #list(slice: EndpointSlice): void {
+    for (const key of endpointKeysOf(slice)) this.#listing.add(key, slice)
+  }
+
+  #unlist(slice: EndpointSlice): void {
+    for (const key of endpointKeysOf(slice)) this.#listing.delete(key, slice)
+  }
+
+  /** The Services that select a pod, oldest first, without those that the mesh ignores. */
+  selecting(pod: MeshPod): readonly Selection[] {
+    const { namespace = '', name, labels } = pod.metadata
+    const found = new Map<SelectingService, Selection>()
+    for (const { names, byValues } of this.#groups.get(namespace)?.values() ?? []) {
+      for (const service of byValues.get(valuesOf(names, labels))) found.set(service, { service })
+    }
+    for (const address of addressesOf(pod)) {
+      for (const slice of this.#listing.get(`${namespace}/${address}`)) {
+        const service = this.get(serviceKeyOf(slice))
+        // A stale endpoint may name a deleted pod whose IP this pod now has.
+        const endpoint = slice.endpoints?.find(
+          ({ addresses, targetRef }) => addresses.includes(address) && (targetRef?.name ?? name) === name,
+        )
+        if (service === undefined || endpoint === undefined || found.get(service)?.listed?.isReady) continue
+        found.set(service, { service, listed: { slice, isReady: endpoint.conditions?.ready !== false } })
+      }
+    }
+    return [...found.values()]
+      .filter(({ service }) => !isIgnored(service))
+      .sort((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))
+  }
+}

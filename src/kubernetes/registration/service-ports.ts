@@ -1,0 +1,134 @@
+/**
+ * Maps the ports of a Kubernetes Service to the ports of one pod. No I/O.
+ */
+import { hash } from 'node:crypto'
+import { MAX_PORTS } from '#mesh'
+import { isNativeSidecar } from '../injection/pods.ts'
+import { isHeadless, type Selection } from './service-index.ts'
+import { keyOf, type MeshPod, type SelectingService, type ServicePortSpec } from './trimmed-objects.ts'
+
+/** One of a sidecar's named ports stays free for namespacePortName(). */
+export const MAX_SERVICE_PORTS = MAX_PORTS - 1
+
+const PROTOCOLS: ReadonlyMap<string, string> = new Map([
+  ['http', 'http'],
+  ['http2', 'http2'],
+  ['grpc', 'grpc'],
+  ['tcp', 'tcp'],
+  ['kubernetes.io/h2c', 'http2'],
+  ['kubernetes.io/ws', 'http'],
+])
+
+/** A port of a Service, as one pod serves it. */
+export interface PortRoute {
+  /** The port that clients dial. */
+  readonly port: number
+  /** The sidecar's name for the port. */
+  readonly name: string
+  /** The pod's port; 0 if the pod has no container port with the `targetPort`'s name. */
+  readonly target: number
+  readonly protocol: string
+  readonly isMain: boolean
+}
+
+const isTcp = ({ protocol = 'TCP' }: { readonly protocol?: string }): boolean => protocol === 'TCP'
+
+export const tcpPortsOf = ({ spec }: SelectingService): readonly ServicePortSpec[] => (spec?.ports ?? []).filter(isTcp)
+
+/** The TCP ports that the pod's own long-running containers declare. */
+export function declaredPorts({
+  spec,
+}: MeshPod): readonly { readonly name?: string; readonly containerPort: number }[] {
+  return [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
+    .filter(({ name }) => !name.startsWith('envoy-sidecar'))
+    .flatMap(({ ports }): readonly { readonly containerPort: number; readonly protocol?: string }[] => ports ?? [])
+    .filter(isTcp)
+}
+
+function targetOf({ name = '', port, targetPort }: ServicePortSpec, { listed }: Selection, pod?: MeshPod): number {
+  // Without a selector, Kubernetes ignores `targetPort` and uses the endpoints' port of the same name.
+  if (listed) return listed.slice.ports?.find((each) => (each.name ?? '') === name)?.port ?? 0
+  if (typeof targetPort !== 'string') return targetPort || port
+  return (pod && declaredPorts(pod).find((each) => each.name === targetPort)?.containerPort) ?? 0
+}
+
+/** A Service's TCP ports with their targets in a pod. The first is the main port. */
+export function routesOf(selection: Selection, pod?: MeshPod): readonly PortRoute[] {
+  return tcpPortsOf(selection.service)
+    .slice(0, MAX_SERVICE_PORTS)
+    .map((spec, index) => {
+      const target = targetOf(spec, selection, pod)
+      return {
+        // Nothing translates the ports of a headless Service, so its clients dial the pod's port.
+        port: isHeadless(selection.service) && target > 0 ? target : spec.port,
+        name: spec.name || String(spec.port),
+        target,
+        protocol: PROTOCOLS.get(spec.appProtocol?.toLowerCase() ?? '') ?? '',
+        isMain: index === 0,
+      }
+    })
+}
+
+/** Makes the pod's `port` the main port, as the annotation `connect-service-port` demands. */
+export function withMainTarget(routes: readonly PortRoute[], port: number): readonly PortRoute[] {
+  const main = routes.find(({ target }) => target === port) ?? routes[0]
+  return routes.map((route) =>
+    route === main ? { ...route, target: port, isMain: true } : { ...route, isMain: false },
+  )
+}
+
+/**
+ * Adds pod ports to the routes of a headless Service, whose clients can reach every port of a pod. Peers often use a
+ * port that no Service lists.
+ */
+export function withPodPorts(routes: readonly PortRoute[], ports: readonly number[]): readonly PortRoute[] {
+  const all = [...routes]
+  for (const port of ports) {
+    if (all.length >= MAX_SERVICE_PORTS || all.some(({ target }) => target === port)) continue
+    const name = [String(port), `pod-${port}`].find((each) => all.every((route) => route.name !== each))
+    if (name !== undefined) all.push({ port, name, target: port, protocol: '', isMain: all.length === 0 })
+  }
+  return all
+}
+
+/** Long enough that a tenant cannot find a name with the same digest as another tenant's. */
+const digestOf = (text: string): string => hash('sha256', text).slice(0, 20)
+
+/** The named port that only one namespace's instances of a service have. It leads to their default port. */
+export const namespacePortName = (namespace: string): string =>
+  namespace.length <= 60 ? `ns-${namespace}` : `n-${digestOf(namespace)}`
+
+/** The named port that only the flat pods of one Kubernetes Service have. */
+export const flatPortName = (service: SelectingService, port: number): string => `${port}-${digestOf(keyOf(service))}`
+
+/** What decides a flat pod's routes. */
+export interface FlatPorts {
+  /** The pod's default port; 0 if it has none. */
+  readonly defaultPort: number
+  /** Whether this is the Service whose ClusterIP is the instance's `virtual` tagged address. */
+  readonly isOwn: boolean
+}
+
+/**
+ * The routes of a flat pod. A route without a name leads to the default port of every instance of the mesh service,
+ * which subsets and splitters rely on, so the main port of the pod's own Service has no name if it can do without.
+ */
+export function flatRoutesOf(
+  selection: Selection,
+  pod: MeshPod,
+  { defaultPort, isOwn }: FlatPorts,
+): readonly PortRoute[] {
+  const routes = routesOf(selection, pod)
+  const declared = declaredPorts(pod).map(({ containerPort }) => containerPort)
+  const main = routes.find(({ target }) => target === defaultPort) ?? (isOwn ? routes[0] : undefined)
+  // Manifests written for Consul may have any `targetPort`, because Consul ignores it. It overrides the default port
+  // only if the pod declares the target, and the default port is merely the first that the pod declares.
+  const usesDefault =
+    isOwn && (main?.target === defaultPort || defaultPort !== declared[0] || !declared.includes(main?.target ?? 0))
+  return routes.map((route) => {
+    const isMain = route === main || route.target === main?.target
+    const unnamed = { ...route, name: '', target: defaultPort, protocol: '', isMain }
+    if (isMain && usesDefault) return unnamed
+    return { ...unnamed, name: flatPortName(selection.service, route.port), target: route.target }
+  })
+}

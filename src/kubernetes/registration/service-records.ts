@@ -1,0 +1,214 @@
+/**
+ * Builds the KubernetesService records of one Service from the plans of its pods. No I/O.
+ */
+import { foldCase } from '#base'
+import { KubernetesService, type KubernetesServicePort } from '#codec'
+import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceProblem, qualifiedName } from '#mesh'
+import { kubernetesError } from '../errors.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { reservedNameReason } from './pod-authorization.ts'
+import type { Membership, PlannedInstance, PodPlan } from './pod-plan.ts'
+import { isHeadless, isIgnored } from './service-index.ts'
+import {
+  flatPortName,
+  MAX_SERVICE_PORTS,
+  namespacePortName,
+  type PortRoute,
+  routesOf,
+  tcpPortsOf,
+} from './service-ports.ts'
+import { addressesOf, type EndpointSlice, keyOf, type SelectingService } from './trimmed-objects.ts'
+
+export interface RecordContext {
+  readonly settings: InjectionSettings
+  readonly reservedNames: readonly string[]
+  /** The pods that the Service selects. */
+  readonly plans: Iterable<PodPlan>
+  readonly slices: Iterable<EndpointSlice>
+  /** The Service's current records. */
+  readonly before: readonly KubernetesService[]
+  /** The namespaces whose pods receive the traffic of a mesh service. */
+  namespacesOf(name: string): readonly string[]
+}
+
+export interface ServiceOutcome {
+  readonly records: readonly KubernetesService[]
+  /** The case-folded service names for which the outcome depends on `namespacesOf()`. */
+  readonly names: readonly string[]
+  /** Whether only endpoints outside the mesh can serve the Service now. */
+  readonly isServedOutside: boolean
+  /** The error for the Service's Event. */
+  readonly problem?: unknown
+}
+
+export const NO_RECORDS: ServiceOutcome = { records: [], names: [], isServedOutside: false }
+
+interface Member extends Membership {
+  readonly instance: PlannedInstance
+}
+
+const hasReady = (members: readonly Member[]): boolean => members.some(({ instance }) => instance.problem === undefined)
+
+/** Returns the error for a Service whose mesh service also has pods in other namespaces. */
+export function nameClash(name: string, namespace: string, namespaces: readonly string[]): Error | undefined {
+  const others = namespaces.filter((each) => each !== namespace).sort()
+  return others.length === 0
+    ? undefined
+    : kubernetesError('SERVICE_NAME_CLASH', { name, namespaces: others.join(', ') })
+}
+
+export function serviceOutcome(service: SelectingService, context: RecordContext): ServiceOutcome {
+  if (isIgnored(service)) return NO_RECORDS
+  const { qualifiedNames, nameMigration } = context.settings
+  const { name, namespace = '' } = service.metadata
+  const members: Member[] = []
+  const inMesh = new Set<string>()
+  for (const { pod, instances } of context.plans) {
+    for (const address of addressesOf(pod)) inMesh.add(address)
+    for (const instance of instances) {
+      for (const each of instance.memberships)
+        if (each.service.metadata.name === name) members.push({ ...each, instance })
+    }
+  }
+  const hasOutside = [...context.slices].some(({ endpoints }) =>
+    endpoints?.some(({ addresses, conditions }) => conditions?.ready !== false && !inMesh.has(addresses[0] ?? '')),
+  )
+  const isServedOutside = hasOutside && !hasReady(members)
+  const qualified = members.filter(({ isFlat }) => !isFlat)
+  const allFlat = members.filter(({ isFlat }) => isFlat)
+  const flatBefore = context.before.find(({ AppliesToVirtualIPs }) => !AppliesToVirtualIPs)
+  const flatName = flatServiceOf(name, allFlat) ?? flatBefore?.Service ?? name
+  const flat = allFlat.filter(({ instance }) => instance.name === flatName)
+  const prefersFlat = !qualifiedNames || nameMigration === 'prepare'
+  const [preferred, other] = prefersFlat ? [flat, qualified] : [qualified, flat]
+  // Pods keep their kind of name for life, so the ClusterIP stays with the kind that can serve it.
+  const usesOther = !hasReady(preferred) && (hasReady(other) || (preferred.length === 0 && other.length > 0))
+  const isFlatOwner = prefersFlat !== usesOther
+
+  const { clusterIP, clusterIPs, sessionAffinity } = service.spec ?? {}
+  const addresses = isServedOutside || isHeadless(service) ? [] : (clusterIPs ?? (clusterIP ? [clusterIP] : []))
+  const recordOf = (isFlat: boolean, Service: string, own: readonly Member[]) =>
+    KubernetesService.of({
+      ...{ ID: keyOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
+      ClusterIPs: isFlat === isFlatOwner ? addresses : [],
+      DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
+      SessionAffinity: sessionAffinity === 'ClientIP',
+      ...(isFlat ? flatFields(service, own, flatBefore) : qualifiedFields(service, own)),
+    })
+  const candidates = [
+    ...(qualifiedNames ? [recordOf(false, qualifiedName(namespace, name), qualified)] : []),
+    ...(isFlatOwner || flat.length > 0 ? [recordOf(true, flatName, flat)] : []),
+  ].filter(
+    (record) =>
+      reservedNameReason(record.Service, context.reservedNames) === undefined &&
+      // Most Services of a cluster may have nothing to do with the mesh, and need no record.
+      (record.ClusterIPs?.length ||
+        record.DialedDirectly ||
+        (record.AppliesToVirtualIPs && (members.length > 0 || !hasOutside))),
+  )
+  const clashes = candidates.map(({ Service }) => nameClash(Service, namespace, context.namespacesOf(Service)))
+  const records = candidates.map((record, at) => (clashes[at] === undefined ? record : confinedToNamespace(record)))
+  const invalid = records.map(kubernetesServiceProblem)
+  return {
+    records: records.filter((_, at) => invalid[at] === undefined),
+    names: records.map(({ Service }) => foldCase(Service)),
+    isServedOutside,
+    problem:
+      members.length === 0
+        ? undefined
+        : (limitProblem(service, qualified, invalid.find(Boolean)) ?? clashes.find(Boolean)),
+  }
+}
+
+function limitProblem(service: SelectingService, members: readonly Member[], invalid: string | undefined): unknown {
+  const { hosts } = KUBERNETES_SERVICE_LIMITS
+  const reason =
+    tcpPortsOf(service).length > MAX_SERVICE_PORTS
+      ? `only its first ${MAX_SERVICE_PORTS} TCP ports are used`
+      : hostsOf(members).length > hosts
+        ? `only ${hosts} of its pods can be called by host name`
+        : invalid
+  return reason === undefined ? undefined : kubernetesError('SERVICE_LIMIT', { reason })
+}
+
+/** The mesh service that a Service leads to if its flat pods have several names. */
+function flatServiceOf(name: string, members: readonly Member[]): string | undefined {
+  const rankOf = ({ instance, isOwn }: Member) =>
+    [instance.problem !== undefined, instance.name !== name, !isOwn].map(Number).join('') + instance.name
+  return members.map(rankOf).sort()[0]?.slice(3)
+}
+
+const hostsOf = (members: readonly Member[]): readonly string[] =>
+  [...new Set(members.map(({ instance }) => instance.host))].filter((host) => host !== '').sort()
+
+/**
+ * Each port that any member has, sorted so that the result does not depend on the order of the pods. If the members
+ * disagree about a port, as they may during a rollout, the most common route wins.
+ */
+function mergedRoutes(members: readonly Member[]): readonly PortRoute[] {
+  const counted = new Map<string, { readonly route: PortRoute; count: number }>()
+  for (const route of members.flatMap(({ routes }) => routes)) {
+    const key = `${route.port} ${route.isMain ? 'main' : 'other'} ${route.name}`
+    const entry = counted.get(key) ?? { route, count: 0 }
+    counted.set(key, entry)
+    entry.count++
+  }
+  const byPort = new Map<number, PortRoute>()
+  for (const [, { route }] of [...counted].sort(([a, x], [b, y]) => y.count - x.count || (a < b ? -1 : 1))) {
+    if (!byPort.has(route.port)) byPort.set(route.port, route)
+  }
+  return [...byPort.values()].sort((a, b) => Number(b.isMain) - Number(a.isMain) || a.port - b.port)
+}
+
+/** Removes repeated ports, which a headless Service has if several of its ports share a target. */
+const distinct = (routes: readonly PortRoute[]): readonly PortRoute[] =>
+  routes.filter(({ port }, at) => routes.findIndex((other) => other.port === port) === at)
+
+function qualifiedFields(service: SelectingService, members: readonly Member[]): Partial<KubernetesService> {
+  const routes = members.length === 0 ? distinct(routesOf({ service })) : mergedRoutes(members)
+  const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map(({ port, name, protocol, isMain }, at) => {
+    const Default = isMain && at === 0
+    // A port needs its name if some pod has another default port, or none. A pod with one port lists no names.
+    const isDefaultOfAll = members.every(
+      (member) =>
+        member.routes.length === 1 ||
+        member.routes.some((each) => each.isMain && each.name === name && each.target > 0),
+    )
+    return { Port: port, Name: isMain && isDefaultOfAll ? '' : name, Protocol: protocol, Default }
+  })
+  return { Ports, AppliesToVirtualIPs: true, Hosts: hostsOf(members).slice(0, KUBERNETES_SERVICE_LIMITS.hosts) }
+}
+
+function flatFields(
+  service: SelectingService,
+  members: readonly Member[],
+  before: KubernetesService | undefined,
+): Partial<KubernetesService> {
+  const routes = members.length === 0 ? routesWithoutPods(service, before) : mergedRoutes(members)
+  const main = routes.find(({ isMain }) => isMain)
+  const Ports = routes
+    // Further ports with the main port's target are left to AnyPort, so that they keep the service's protocol.
+    .filter((route) => route === main || !route.isMain)
+    .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
+    .map(({ port, name, isMain }): KubernetesServicePort => ({ Port: port, Name: name, Protocol: '', Default: isMain }))
+  return { Ports, AnyPort: main !== undefined || routes.length === 0 }
+}
+
+/** Without pods, a Service keeps the ports that it had, so that failover treats each port as before. */
+function routesWithoutPods(service: SelectingService, before: KubernetesService | undefined): readonly PortRoute[] {
+  const routes = distinct(routesOf({ service }))
+  const known = before?.Ports ?? []
+  if (known.length > 0 && known.every(({ Port }) => routes.some(({ port }) => port === Port))) {
+    return known.map(({ Port: port, Name, Default: isMain }) => {
+      const name = Name === flatPortName(service, port) ? Name : ''
+      return { port, name, target: 0, protocol: '', isMain }
+    })
+  }
+  return routes.map((route) => ({ ...route, name: route.isMain ? '' : flatPortName(service, route.port) }))
+}
+
+/** Leads the ports that would reach every instance of the service to the instances in the Service's namespace. */
+function confinedToNamespace(record: KubernetesService): KubernetesService {
+  const Name = namespacePortName(record.Namespace)
+  return { ...record, Ports: (record.Ports ?? []).map((port) => (port.Name === '' ? { ...port, Name } : port)) }
+}

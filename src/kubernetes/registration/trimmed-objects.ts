@@ -1,0 +1,138 @@
+/**
+ * The fields of pods, Services, EndpointSlices and ServiceAccounts that registration reads. The informers keep only
+ * these fields, because a stored pod has about 10 kB and tenants decide how many objects there are.
+ */
+import type { KubeObject, ObjectMeta, Resource } from '../api/kube-api.ts'
+import { isReady, type Service } from '../api/resources.ts'
+import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import { type Container, type InjectablePod, isNativeSidecar } from '../injection/pods.ts'
+
+export const ENDPOINT_SLICES: Resource = {
+  ...{ group: 'discovery.k8s.io', version: 'v1' },
+  ...{ plural: 'endpointslices', kind: 'EndpointSlice', namespaced: true },
+}
+/** The label that names an EndpointSlice's Service. */
+export const SERVICE_NAME_LABEL = 'kubernetes.io/service-name'
+/** The init container's flag that names the servers of the pod's Helm release. */
+export const SERVERS_FLAG = '-http-addr='
+const CONSUL_PREFIX = 'consul.hashicorp.com/'
+
+/** An injected pod as stored in the cluster. */
+export interface MeshPod extends InjectablePod {
+  readonly metadata: ObjectMeta & {
+    readonly ownerReferences?: readonly {
+      readonly kind: string
+      readonly name: string
+      readonly controller?: boolean
+    }[]
+  }
+  readonly spec: InjectablePod['spec'] & { readonly hostname?: string; readonly subdomain?: string }
+}
+
+/** An entry of a Service's `spec.ports`. */
+export interface ServicePortSpec {
+  readonly name?: string
+  readonly port: number
+  readonly targetPort?: number | string
+  readonly protocol?: string
+  readonly appProtocol?: string
+}
+
+/** A Service, with the fields that determine its pods and ports. */
+export interface SelectingService extends KubeObject {
+  readonly spec?: Omit<NonNullable<Service['spec']>, 'ports'> & {
+    readonly selector?: Readonly<Record<string, string>>
+    readonly ports?: readonly ServicePortSpec[]
+    readonly publishNotReadyAddresses?: boolean
+    readonly sessionAffinity?: string
+  }
+}
+
+export interface EndpointSlice extends KubeObject {
+  readonly ports?: readonly { readonly name?: string; readonly port?: number }[] | null
+  readonly endpoints?:
+    | readonly {
+        readonly addresses: readonly string[]
+        /** An endpoint without `ready` counts as ready. */
+        readonly conditions?: { readonly ready?: boolean }
+        readonly targetRef?: { readonly name?: string }
+      }[]
+    | null
+}
+
+/** Copies the fields that are present. */
+function pick<T extends object, K extends keyof T>(object: T, keys: readonly K[]): Pick<T, K> {
+  const picked: Partial<T> = {}
+  for (const key of keys) if (object[key] !== undefined) picked[key] = object[key]
+  return picked as Pick<T, K>
+}
+
+const consulKeys = (values: Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> =>
+  Object.fromEntries(Object.entries(values).filter(([key]) => key.startsWith(CONSUL_PREFIX)))
+
+const READY = [{ type: 'Ready', status: 'True' }] as const
+const NONE = [] as const
+
+export function trimPod(pod: MeshPod): MeshPod {
+  const { metadata, spec, status = {} } = pod
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller)
+  return {
+    metadata: {
+      ...pick(metadata, ['name', 'namespace', 'uid', 'labels', 'deletionTimestamp']),
+      annotations: consulKeys(metadata.annotations),
+      ownerReferences: owner ? [pick(owner, ['kind', 'name', 'controller'])] : NONE,
+    },
+    spec: {
+      ...pick(spec, ['nodeName', 'serviceAccountName', 'hostname', 'subdomain']),
+      containers: spec.containers.map(({ name, ports }) => (ports ? { name, ports } : { name })),
+      initContainers: (spec.initContainers ?? []).flatMap(trimInitContainer),
+    },
+    status: { ...pick(status, ['phase', 'podIP', 'podIPs', 'hostIP']), conditions: isReady(pod) ? READY : NONE },
+  }
+}
+
+function trimInitContainer(container: Container): readonly Container[] {
+  const { name, command, ports } = container
+  if (name !== INIT_CONTAINER)
+    return ports && isNativeSidecar(container) ? [{ name, ports, restartPolicy: 'Always' }] : []
+  const words: readonly unknown[] = Array.isArray(command) ? command : []
+  return [{ name, command: words.filter((word) => typeof word === 'string' && word.startsWith(SERVERS_FLAG)) }]
+}
+
+export const trimService = ({ metadata, spec = {} }: SelectingService): SelectingService => ({
+  metadata: {
+    ...pick(metadata, ['name', 'namespace', 'uid', 'creationTimestamp']),
+    labels: consulKeys(metadata.labels),
+  },
+  spec: pick(spec, [
+    ...(['type', 'clusterIP', 'clusterIPs', 'selector', 'ports'] as const),
+    ...(['publishNotReadyAddresses', 'sessionAffinity'] as const),
+  ]),
+})
+
+const NOT_READY = { ready: false } as const
+const IS_READY = { ready: true } as const
+
+export const trimEndpointSlice = ({ metadata, ports, endpoints }: EndpointSlice): EndpointSlice => ({
+  metadata: {
+    ...pick(metadata, ['name', 'namespace']),
+    labels: { [SERVICE_NAME_LABEL]: metadata.labels?.[SERVICE_NAME_LABEL] ?? '' },
+  },
+  ports: (ports ?? []).map((port) => pick(port, ['name', 'port'])),
+  endpoints: (endpoints ?? []).map(({ addresses, conditions, targetRef }) => ({
+    addresses,
+    conditions: conditions?.ready === false ? NOT_READY : IS_READY,
+    ...(targetRef && { targetRef: pick(targetRef, ['name']) }),
+  })),
+})
+
+export const trimServiceAccount = ({ metadata }: KubeObject): KubeObject => ({
+  metadata: { ...pick(metadata, ['name', 'namespace', 'uid']), annotations: consulKeys(metadata.annotations) },
+})
+
+/** `namespace/name` */
+export const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`
+
+/** All IPs of a pod. */
+export const addressesOf = ({ status }: MeshPod): readonly string[] =>
+  status?.podIPs?.map(({ ip }) => ip) ?? (status?.podIP === undefined ? [] : [status.podIP])
