@@ -41,7 +41,7 @@ export interface Registration {
     readonly Meta: Readonly<Record<string, string>>
     readonly [field: string]: unknown
   }
-  readonly Check: object
+  readonly Check: { readonly Status: string; readonly [field: string]: unknown }
 }
 
 /** What a pod's registrations depend on apart from its plan. */

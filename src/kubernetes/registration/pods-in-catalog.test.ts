@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
-import { HttpClient, healthOf } from '#client'
-import { createCertificateAuthority } from '#codec'
+import { HttpClient, healthOf, listOf } from '#client'
+import { createCertificateAuthority, KubernetesService } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { KubeApi } from '../api/kube-api.ts'
+import { KubeApi, type KubeObject } from '../api/kube-api.ts'
 import { applicationBindingRule } from '../controller/acl-objects.ts'
 import { podRegistrationSettingsOf } from '../controller/pod-release.ts'
 import { ControllerSettings } from '../controller/settings.ts'
@@ -17,7 +17,9 @@ import { INJECTION_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from './pod-registrations.ts'
+import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
 
+const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
 const PREFIX = 'consul.hashicorp.com/'
 const limit = { timeout: 60_000 }
 
@@ -50,7 +52,7 @@ interface PodExtras {
 }
 
 /** Creates a fake cluster and a controller that syncs its pods to a server's catalog. */
-async function cluster(context: TestContext, { hasAcl = false } = {}) {
+async function cluster(context: TestContext, { hasAcl = false, qualifiedNames = false, acls = RELEASE.acls } = {}) {
   const kube = await KubeServer.start(context)
   const server = await (await testServers(context, { bootstrap_expect: 1, ...(hasAcl ? ACL : {}) })).start('s1')
   const client = new HttpClient({ address: server.client.address, ...(hasAcl ? { token: MANAGEMENT } : {}) })
@@ -62,16 +64,28 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     client.close()
   })
   const clock = new ManualClock(0, systemClock.wallMs())
-  const pods = new PodRegistrations(
-    InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'] }),
-    { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
-    () => {},
-    podRegistrationSettingsOf({ ...RELEASE, acls: { ...RELEASE.acls, manage: hasAcl } }, () => client),
-  )
+  const start = () =>
+    new PodRegistrations(
+      InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'], qualifiedNames }),
+      { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
+      () => {},
+      podRegistrationSettingsOf({ ...RELEASE, acls: { ...acls, manage: hasAcl } }, () => client),
+    )
+  let pods = start()
   await eventually('the server is ready', () => pods.reconcile(client))
   return {
     client,
     clock,
+    restart() {
+      pods = start()
+    },
+    put: (plural: string, object: KubeObject) => kube.put(`/api/v1/${plural}/${object.metadata.uid}`, object),
+    removeObject: (plural: string, object: KubeObject) => kube.delete(`/api/v1/${plural}/${object.metadata.uid}`),
+    expectRecords: (...records: readonly string[]) =>
+      eventually('the servers have the records', async () => {
+        await pods.reconcile(client)
+        assert.deepEqual((await client.get(RECORDS)).map(recordText), records)
+      }),
     keep: () => pods.reconcile(client),
     namespacesOf: (service: string) => [...(pods.namespaces?.get(service) ?? [])],
     removeAccount: (namespace: string, name: string) => kube.delete(`/api/v1/serviceaccounts/${namespace}.${name}`),
@@ -285,3 +299,69 @@ test('with ACLs a pod is registered only as a service that its login may write',
   clock.advance(CATALOG_RESYNC_MS)
   await expect(...allowed, 'c-payments payments shop', ...further)
 })
+
+test(
+  'a namespaced pod keeps the ID of its Envoy while its Services change and the controller restarts',
+  limit,
+  async (context) => {
+    const { put, removeObject, restart, client, clock, expect, expectRecords, expectEvent } = await cluster(context, {
+      qualifiedNames: true,
+      hasAcl: true,
+      acls: { ...RELEASE.acls, bindingRuleSelector: 'serviceaccount.namespace!=guests' },
+    })
+    const ports = [
+      { name: 'web', port: 80, appProtocol: 'http' },
+      { name: 'rpc', port: 90 },
+    ]
+    const [preview, shop] = [testService('a/shop-preview'), testService('a/shop', ports, { clusterIP: '10.2.0.2' })]
+    put('services', preview)
+    await expectRecords('a_shop-preview 10.2.0.1 80>*')
+    put('pods', testPod('a/shop-1', { owner: { kind: 'StatefulSet', name: 'shop' } }))
+    await expect('shop-1-shop-preview a_shop-preview a')
+    put('services', shop)
+    const both = ['shop-1-shop-preview a_shop a', 'shop-1.a.shop-preview a_shop-preview a']
+    await expect(...both)
+    const [sidecar] = await client.get(healthOf('a_shop-sidecar-proxy'))
+    assert.deepEqual(sidecar?.Service?.Proxy.Config?.['additional_proxy_ids'], ['shop-1.a.shop-preview-sidecar-proxy'])
+    assert.ok(sidecar?.Service?.TaggedAddresses?.['consul-virtual'])
+    assert.deepEqual(
+      sidecar?.Checks?.map(({ Status, ServiceName }) => [Status, ServiceName]),
+      [['passing', 'a_shop-sidecar-proxy']],
+    )
+
+    restart()
+    await expect(...both)
+    removeObject('services', preview)
+    await expect('shop-1-shop-preview a_shop a')
+    const record = 'a_shop 10.2.0.2 80>*/http 90>rpc'
+    await expectRecords(record)
+    await client.expect('PUT', RECORDS.path, { body: { Delete: ['a/shop'] } })
+    clock.advance(CATALOG_RESYNC_MS)
+    await expectRecords(record)
+
+    put('pods', testPod('guests/web-1'))
+    await expectEvent('guests', 'web-1', /^Warning .*ServiceAccount "default" may not log in/)
+  },
+)
+
+test(
+  'pods are registered while the servers have no route for records, which follow after the upgrade',
+  limit,
+  async (context) => {
+    const { put, service, client, clock, expect, expectRecords, expectEvent } = await cluster(context)
+    const request = client.request.bind(client)
+    const old = context.mock.method(client, 'request', (...[method, path, options]: Parameters<typeof request>) =>
+      request(method, path.replace(RECORDS.path, '/v1/internal/unknown'), options),
+    )
+    clock.advance(CATALOG_RESYNC_MS)
+    for (const namespace of ['a', 'b']) {
+      service(namespace, 'web', 'web')
+      put('pods', testPod(`${namespace}/web-${namespace}`, { isFlat: true, annotations: { 'connect-service': 'web' } }))
+    }
+    await expect('web-a-web web a', 'web-b-web web b')
+    await expectEvent('a', 'web', /^Warning .*"web" is also used in namespace b/)
+    old.mock.restore()
+    clock.advance(CATALOG_RESYNC_MS)
+    await expectRecords('web 10.2.0.1 80>ns-a* AnyPort', 'web 10.2.0.1 80>ns-b* AnyPort')
+  },
+)
