@@ -21,6 +21,8 @@ import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
 
 const LOOPBACK = '127.0.0.1'
+/** Stands in for the pod's address, which Envoy tries after loopback. */
+const POD_IP = '127.0.0.2'
 const bed = new TestBed()
 const servers: Server[] = []
 let datacenter: Awaited<ReturnType<TestBed['make']>>
@@ -37,9 +39,9 @@ function application(asked: IncomingMessage, answer: ServerResponse): void {
   else answer.writeHead(path === '/broken' ? 500 : 200).end(`page ${asked.url}`)
 }
 
-async function listening(server: Server, port: number): Promise<void> {
+async function listening(server: Server, port: number, host = LOOPBACK): Promise<void> {
   servers.push(server)
-  await once(server.listen(port, LOOPBACK), 'listening')
+  await once(server.listen(port, host), 'listening')
 }
 
 async function ask(port: number, path: string, options: object = {}): Promise<string> {
@@ -91,7 +93,8 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
       for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
       preStop = sidecar.preStop.map((word) => word.replace('/19000', `/${admin}`))
-      const proxy = { ...sidecar.proxy, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }
+      const Config = { ...sidecar.proxy.Config, local_fallback_address: POD_IP }
+      const proxy = { ...sidecar.proxy, Config, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }
       const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
       await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
       const words = ['connect', 'envoy', '-sidecar-for', Name, '-envoy-binary', binary, '-http-addr', agent]
@@ -142,7 +145,7 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const server = createTcpServer((socket) =>
         socket.on('error', () => {}).on('data', (data) => (bytes += data.length)),
       )
-      await listening(server, tcp)
+      await listening(server, tcp, POD_IP)
       await statusIs(/^200/)
       server.close()
       await statusIs(/^503/)

@@ -23,7 +23,7 @@ export function annotatedMetrics({
   // Without a port annotation, Prometheus tries the declared ports.
   const declared = spec.containers.flatMap(({ ports }) => ports ?? [])[0]?.containerPort ?? 0
   const port = own('port') === '' ? declared : portOf(spec.containers, own('port'))
-  if (own('scrape') !== 'true' || port < 1 || port > 65_535) return undefined
+  if (own('scrape') !== 'true' || port === 0) return undefined
   return { port, path: requestTarget(own('path') || '/metrics'), isTls: own('scheme') === 'https' }
 }
 
@@ -41,8 +41,8 @@ export function mergedMetrics(
 ): MetricsEndpoint | undefined {
   const annotations = new Annotations(pod.metadata.annotations)
   const found = annotatedMetrics(pod)
-  const hasPort = pod.metadata.annotations?.['prometheus.io/port'] !== String(sidecar.metricsPort)
-  const own = found?.isTls === false && hasPort ? found : undefined
+  const isOwnPort = pod.metadata.annotations?.['prometheus.io/port'] !== String(sidecar.metricsPort)
+  const own = found?.isTls === false && isOwnPort ? found : undefined
   const isShown = annotations.bool('enable-metrics', metrics.enabled)
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)
   const annotated = annotations.text('service-metrics-port')

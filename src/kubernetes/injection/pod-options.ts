@@ -138,7 +138,7 @@ export function podOptions(
   const metrics = {
     enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
     port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
-    path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
+    path: (annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath).replace(/^(?!\/)/, '/'),
   }
   const excluded = exclusionsOf(annotations, !isStored && transparentProxy)
   if (!isStored) assertValidNames(services, isNamespaced)

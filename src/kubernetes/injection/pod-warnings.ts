@@ -63,6 +63,8 @@ function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
   const tcpPorts = spec.containers.flatMap(({ ports = [] }) => ports.filter(({ protocol }) => protocol !== 'UDP'))
   const served = services.map(({ port }) => port)
   const used = new Set([...tcpPorts.map(({ containerPort }) => containerPort), ...served])
+  if (metricsPorts.some((port) => own.has(port)))
+    yield `the sidecar already uses port ${metrics.port}, so the pod will not start: choose another prometheus-scrape-port`
   for (const port of used) {
     if (own.has(port) || (served.includes(port) && metricsPorts.includes(port)))
       yield `port ${port} is the sidecar's, so the application cannot listen on it: use another port`

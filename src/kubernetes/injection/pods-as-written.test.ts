@@ -180,6 +180,8 @@ test('values that would stop Envoy or the init container are rejected', () => {
     ['transparent-proxy-exclude-inbound-ports', '65536'],
     ['transparent-proxy-exclude-outbound-ports', '0'],
     ['connect-service', 'prod_db'],
+    ['connect-service-port', '80800'],
+    ['service-metrics-port', '80800'],
   ]
   for (const [name = '', value = ''] of invalid) {
     const warning = warningsOf(podWith({}, { [name]: value }), contextOf({ qualifiedNames: true }))
@@ -202,6 +204,7 @@ test('what is certain to fail or to have no effect gets a warning with the fix',
     [podWith({}, { 'connect-service-upstreams': 'db:8080' }), /port 8080 of the upstream "db" is already used/],
     [podWith({}, { 'connect-service': 'consul' }), /"consul" is reserved/],
     [podWith({ ports: [{ containerPort: 19_000 }] }), /port 19000 is the sidecar's/],
+    [podWith({}, { 'enable-metrics': 'true', 'prometheus-scrape-port': '20000' }), /another prometheus-scrape-port/],
     [podWith({}, {}, { hostNetwork: true }), /no sidecar, because it uses hostNetwork/],
   ]
   for (const [pod, warning] of cases) assert.match(warningsOf(pod), warning)

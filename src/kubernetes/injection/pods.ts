@@ -55,9 +55,9 @@ export const isNativeSidecar = ({ restartPolicy }: Container): boolean => restar
 /** The probe kinds, in the order of their exposed port ranges. */
 export const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const
 
-/** Resolves a port number or a container port name to a number; 0 if no container has a port with that name. */
+/** Resolves a port number or a container port name to a number; 0 if there is no such port. */
 export function portOf(containers: readonly Container[], port: string | number): number {
-  if (typeof port === 'number' || /^\d+$/.test(port)) return Number(port)
+  if (typeof port === 'number' || /^\d+$/.test(port)) return Number(port) > 65_535 ? 0 : Number(port)
   const ports = containers.flatMap((container) => container.ports ?? [])
   return ports.find(({ name }) => name === port)?.containerPort ?? 0
 }
