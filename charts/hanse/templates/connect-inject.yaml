@@ -37,6 +37,10 @@ rules:
     resources: [mutatingwebhookconfigurations]
     resourceNames: [{{ $name }}-connect-injector]
     verbs: [get, list, watch, patch]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    resourceNames: [{{ $name }}-workloads]
+    verbs: [get, list, watch, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -64,7 +68,7 @@ subjects:
 {{- $limits = append $limits (ternary (dict "key" $byName "operator" "DoesNotExist") (dict "key" $byName "operator" "In" "values" $allowed) (empty $allowed)) }}
 {{- end }}
 {{- $label := "consul.hashicorp.com/connect-inject" }}
-{{- $usesLabel := or $inject.namespaceLabel .Values.global.enableConsulNamespaces }}
+{{- $usesLabel := or $inject.namespaceLabel (eq (include "hanse.qualifiedNames" .) "true") }}
 {{- $annotation := quote $label }}
 {{- $isSet := printf "has(object.metadata.annotations) && %s in object.metadata.annotations" $annotation }}
 {{- $isOff := printf "object.metadata.annotations[%s] in [\"false\", \"False\", \"FALSE\", \"f\", \"F\", \"0\"]" $annotation }}
@@ -137,4 +141,38 @@ webhooks:
       {{- end }}
     {{- end }}
   {{- end }}
+---
+# Kubernetes controllers create a workload's pods, so users never see the injector's warnings and rejections. This webhook gives them as
+# warnings when the workload is applied. It never rejects anything.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: {{ $name }}-workloads
+  labels:
+    {{- $labels | nindent 4 }}
+    component: connect-injector
+webhooks:
+  - name: {{ $name }}-workloads.consul.hashicorp.com
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: Ignore
+    timeoutSeconds: 3
+    clientConfig:
+      service:
+        name: {{ $name }}-controller-webhook
+        namespace: {{ $own }}
+        path: /validate-workload
+    rules:
+      - { apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, statefulsets, daemonsets] }
+      - { apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [jobs, cronjobs] }
+    namespaceSelector:
+      {{- toYaml (set (deepCopy $selector) "matchExpressions" $limits) | nindent 6 }}
+    objectSelector:
+      matchExpressions:
+        - { key: chart, operator: NotIn, values: [consul-helm] }
+    {{- if semverCompare ">=1.28-0" $.Capabilities.KubeVersion.Version }}
+    matchConditions:
+      - name: is-not-a-kubernetes-controller
+        expression: '!request.userInfo.username.startsWith("system:serviceaccount:kube-system:")'
+    {{- end }}
 {{- end }}
