@@ -140,7 +140,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     : {}
   return {
     ...inbound,
-    Config: { ...Config, ...envoyConfigOf(instance), ...listed },
+    Config: { ...Config, ...envoyConfigOf(instance), ...(instance.index === 0 ? options.proxyConfig : {}), ...listed },
     Upstreams: options.upstreams.map((upstream) => ({
       DestinationType: upstream.kind,
       // A namespaced pod is registered under flat names if the setting has been switched off again.
