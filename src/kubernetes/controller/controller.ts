@@ -16,7 +16,6 @@ import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 import { APPLICATION_AUTH_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
 import {
@@ -303,7 +302,7 @@ class Leader {
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     })
-    this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, { labelSelector: INJECTED_PODS_SELECTOR })
+    this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }
 
   #startCustomResourceTasks(): void {

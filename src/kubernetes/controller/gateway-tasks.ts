@@ -143,7 +143,8 @@ export class GatewayTasks {
   #startCleanupTasks(): Reconciler {
     const { meshGateway, namespace, release } = this.#tasks.settings
     const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
-    this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, { labelSelector }, namespace)
+    const pods = async () => (await this.#tasks.dependencies.api.list<Pod>(PODS, namespace, { labelSelector })).items
+    this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, pods, namespace)
     return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
       // Wait until the Gateway objects have been read for the first time. Otherwise, existing API gateways would be

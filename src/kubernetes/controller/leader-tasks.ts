@@ -5,9 +5,8 @@
 import { messageOf } from '#base'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
-import type { ListQuery } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
-import { PODS, type Pod, SERVICES } from '../api/resources.ts'
+import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteFlatNameTokens, deleteOrphanedTokens, podExists } from '../injection/pod-tokens.ts'
 import { APPLICATION_AUTH_METHOD, bindsAccountNames } from './acl-objects.ts'
 import { reportTaskEvent } from './events.ts'
@@ -105,12 +104,12 @@ export class LeaderTasks {
 
   /**
    * Starts a task that deletes the ACL tokens left behind by pods that logged in with `method`.
+   * @param pods - may come from a cache, because each deletion is confirmed with the API server
    * @param namespace - the pods' namespace; by default all namespaces
    */
-  startTokenCleanup(owners: string, method: string, query: ListQuery, namespace?: string): void {
+  startTokenCleanup(owners: string, method: string, pods: () => Promise<readonly Pod[]>, namespace?: string): void {
     if (!this.settings.acls.manage) return
     const { api, clock } = this.dependencies
-    const pods = async () => (await api.list<Pod>(PODS, namespace, query)).items
     this.start(`orphaned tokens of ${owners}`, TOKEN_CLEANUP_INTERVAL_MS, async () => {
       await this.localAclReady.promise
       await deleteOrphanedTokens(this.management(), method, pods, clock, (pod) => podExists(api, pod, namespace))
