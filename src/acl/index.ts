@@ -33,7 +33,6 @@ export {
   ACCOUNT_BIND_NAME,
   isAccountRule,
   isPodRule,
-  NAMESPACED_LOGIN_META,
   POD_POLICY_NAME,
   podPolicies,
 } from './pod-binding.ts'
@@ -48,6 +47,7 @@ export {
   timeText,
 } from './prepare-token.ts'
 export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
+export { RENEWAL_LOGIN_META, renewalMeta, renewedToken } from './renewed-token.ts'
 export {
   expandToken,
   HIDDEN_SECRET,

@@ -1,6 +1,8 @@
 /**
  * Binds the token of a login to a Kubernetes pod. Such a token can act as the services that the controller has
  * registered for the pod; the servers derive them from the catalog when they resolve the token.
+ *
+ * See docs/decisions/0018-pod-identity.md.
  */
 import { type ACLBindingRule, ACLPolicy } from '#codec'
 import { serviceIdentityPolicy } from './identities.ts'
@@ -14,12 +16,6 @@ export const POD_POLICY_NAME = 'builtin/kubernetes-pod'
 
 /** The bind name of the rule that lets a ServiceAccount act as the service of the same name. */
 export const ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
-
-/**
- * Login meta key with which a pod that has qualified service names renounces the service identity that is named like
- * its ServiceAccount. That name belongs to the `default` namespace.
- */
-export const NAMESPACED_LOGIN_META = 'hanse-namespaced'
 
 type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>
 

@@ -10,6 +10,9 @@ import type { LocalServiceComponents } from './local-services.ts'
 import { ServerCertificate } from './server-certificate.ts'
 import type { HttpAndDnsServers } from './user-servers.ts'
 
+/** A handler that may have to wait before it starts. */
+type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>>)
+
 /**
  * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because such a fallback
  * would let anyone fetch the private keys of mesh services.
@@ -24,13 +27,14 @@ export function startGrpcServices(
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
 ): () => void {
-  const load = async (): Promise<ReadonlyMap<string, GrpcHandler>> => {
-    const { dataplaneServices, ResourceEncoder, serveDelta } = await loadXdsHandlers()
+  const load = async (): Promise<ReadonlyMap<string, Method>> => {
+    const { dataplaneServices, LoginRenewal, ResourceEncoder, serveDelta } = await loadXdsHandlers()
     const encoder = loadedOnce(() => ResourceEncoder.load())
     const delta = { proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
-    return new Map([
+    const renewal = new LoginRenewal({ endpoints, clock, log: delta.log })
+    return new Map<string, Method>([
       ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
-      [DELTA_PATH, (call) => serveDelta(delta, call)],
+      [DELTA_PATH, async (call) => serveDelta(delta, await renewal.withValidToken(call))],
     ])
   }
   const loaded = loadedOnce(load)

@@ -4,3 +4,4 @@
 export { dataplaneServices } from './dataplane/services.ts'
 export { ResourceEncoder } from './delta/encoder.ts'
 export { serveDelta } from './delta/serve-delta.ts'
+export { LoginRenewal } from './login-renewal.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { HttpClient, LOGIN, OWN_TOKEN } from '#client'
-import { deleteFlatNameTokens } from '../../src/kubernetes/injection/pod-tokens.ts'
+import { deleteFlatNameTokens } from '#kubernetes'
 import {
   ACCOUNT_RULE,
   POD_METHOD,

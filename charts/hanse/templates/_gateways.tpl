@@ -204,6 +204,10 @@ all gateways share, including mesh gateways.
   volumeMounts:
     - { name: tmp, mountPath: /tmp }
     - { name: bootstrap, mountPath: /consul/{{ $component }}, readOnly: true }
+    {{- if $root.Values.global.acls.manageSystemACLs }}
+    # Envoy sends this token to the servers, which log the gateway in again if its ACL token is lost.
+    - { name: login, mountPath: /consul/login, readOnly: true }
+    {{- end }}
 {{- end -}}
 
 {{/*

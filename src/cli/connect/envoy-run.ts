@@ -63,6 +63,7 @@ export interface EnvoySettings {
   readonly servesLifecycle: boolean
   readonly prometheus: ReturnType<typeof prometheusSettings>
   readonly omitDeprecatedTags: boolean
+  readonly login?: Parameters<typeof buildBootstrap>[0]['login']
 }
 
 /**

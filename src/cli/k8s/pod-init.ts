@@ -171,7 +171,8 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   for (const [index, proxy] of proxies.entries()) {
     const service = proxy.Proxy.DestinationServiceName
     const proxyToken = flags.bool('gateway') ? token : await logins.of(service)
-    const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index })
+    const login = logins.describe(service)
+    const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index, login })
     const unqualified = flags.bool('namespaced') ? splitQualifiedName(service).name : service
     const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${unqualified}`
     write(join(required(context, 'folder'), `${name}.json`), bootstrap)
@@ -179,14 +180,20 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   return { token, proxyId: proxies[0]?.ID ?? '' }
 }
 
-/**
- * Returns the Envoy bootstrap JSON for one proxy. `index` is the proxy's position in the pod, and is added to the admin
- * and readiness port numbers.
- */
+/** One of the pod's Envoys. */
+interface PodEnvoy {
+  readonly proxy: RegisteredProxy
+  readonly node: string
+  /** The proxy's position in the pod, which is added to the admin and readiness port numbers. */
+  readonly index: number
+  readonly login: ReturnType<PodLogins['describe']>
+}
+
+/** Returns the Envoy bootstrap JSON for one proxy. */
 async function fetchBootstrap(
   context: CommandContext,
   http: HttpClientOptions,
-  { proxy, node, index }: { readonly proxy: RegisteredProxy; readonly node: string; readonly index: number },
+  { proxy, node, index, login }: PodEnvoy,
 ): Promise<string> {
   const { flags, signal } = context
   // Imported on demand, so that `hanse -help` does not load the xDS code.
@@ -204,6 +211,7 @@ async function fetchBootstrap(
       servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: prometheusSettings(flags),
       omitDeprecatedTags: false,
+      login,
     })
   } finally {
     client.close()

@@ -6,10 +6,9 @@
  * ServiceAccount. Tokens for additional services come from Secrets that the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { NAMESPACED_LOGIN_META } from '#acl'
 import { type Clock, messageOf } from '#base'
 import { type ApiResource, HttpClient, type HttpClientOptions, LOGIN, listOf, OWN_TOKEN } from '#client'
-import { bool, struct } from '#codec'
+import { bool, NAMESPACED_LOGIN_META, struct } from '#codec'
 import { cliError } from '../errors.ts'
 
 const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
@@ -57,14 +56,19 @@ export class PodLogins {
     return this.#login(this.#options.file)
   }
 
-  /** The meta of the pod's logins. */
-  get meta(): Readonly<Record<string, string>> {
+  /** Describes the login for a service, so that the servers can repeat it. Undefined if ACLs are disabled. */
+  describe(service: string) {
+    const { method } = this.#options
+    return method === '' ? undefined : { method, meta: this.#meta, bearerTokenFile: this.#fileOf(service) }
+  }
+
+  get #meta(): Readonly<Record<string, string>> {
     const { meta, isNamespaced } = this.#options
     return isNamespaced ? { ...meta, [NAMESPACED_LOGIN_META]: 'true' } : meta
   }
 
   /** Returns the ServiceAccount token file that the pod logs in with for a service. */
-  fileOf(service: string): string {
+  #fileOf(service: string): string {
     const { file, fileByService } = this.#options
     const other = fileByService.get(service)
     return other !== undefined && existsSync(other) ? other : file
@@ -78,7 +82,7 @@ export class PodLogins {
   async of(service: string): Promise<string> {
     const { method, isNamespaced } = this.#options
     if (method === '') return ''
-    const file = this.fileOf(service)
+    const file = this.#fileOf(service)
     const token = await this.#login(file)
     const body = [{ Resource: 'service', Segment: service, Access: 'write' }]
     const [verdict] = await this.#withClient(async (client) =>
@@ -94,7 +98,7 @@ export class PodLogins {
     if (method === '') return ''
     const known = this.#tokens.get(file)?.secret
     if (known !== undefined && !(await this.#isLost(known))) return known
-    const body = { AuthMethod: method, BearerToken: readFileSync(file, 'utf8').trim(), Meta: this.meta }
+    const body = { AuthMethod: method, BearerToken: readFileSync(file, 'utf8').trim(), Meta: this.#meta }
     const { SecretID } = await this.#withClient(async (client) =>
       client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
     ).catch((error: unknown) => {

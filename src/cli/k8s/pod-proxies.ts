@@ -4,7 +4,6 @@
 import { systemClock } from '#base'
 import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
 import { any, int, map, string, struct } from '#codec'
-import { ADDITIONAL_PROXIES_CONFIG, POD_UID_META } from '#mesh'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -36,6 +35,8 @@ export async function waitForProxies(
   node: string,
   { flags, signal, warn }: CommandContext,
 ): Promise<PodProxies> {
+  // Imported on demand, so that `hanse -help` does not load the mesh code.
+  const { ADDITIONAL_PROXIES_CONFIG, POD_UID_META } = await import('#mesh')
   const [namespace = '', name = ''] = (flags.string('pod') ?? '').split('/')
   const uid = flags.string('pod-uid')
   // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
@@ -55,7 +56,7 @@ export async function waitForProxies(
   try {
     const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
     for await (const { Services } of answers) {
-      const found = select(Services, flags.number('services') ?? 1)
+      const found = select(Services, flags.number('services') ?? 1, ADDITIONAL_PROXIES_CONFIG)
       if (found !== undefined) return found
     }
   } finally {
@@ -65,19 +66,15 @@ export async function waitForProxies(
   throw cliError('PROXY_UNKNOWN', { id: name, node })
 }
 
-function additionalIdsOf({ Proxy: { Config } }: RegisteredProxy): readonly unknown[] {
-  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG]
-  return Array.isArray(ids) ? ids : []
-}
-
 /**
  * Selects the primary registrations, which are those that no other registration lists as additional.
  *
  * @param count - the number of the pod's Envoys
+ * @param listKey - the `Proxy.Config` key with the IDs of the additional registrations
  * @returns undefined while the registrations are incomplete
  */
-function select(all: readonly RegisteredProxy[], count: number): PodProxies | undefined {
-  const listed = new Set(all.flatMap(additionalIdsOf))
+function select(all: readonly RegisteredProxy[], count: number, listKey: string): PodProxies | undefined {
+  const listed = new Set(all.flatMap(({ Proxy: { Config } }) => Config?.[listKey] ?? []))
   const additional = all.filter(({ ID }) => listed.has(ID))
   // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
   // containers expect their readiness and admin ports in the same order.

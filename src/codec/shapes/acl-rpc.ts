@@ -212,6 +212,11 @@ export type ACLBindingRuleListResponse = ReturnType<typeof ACLBindingRuleListRes
 /** Login parameters: the auth method, and a `BearerToken` from its identity provider, such as a service account JWT. */
 export const ACLLoginParams = struct('ACLLoginParams', { AuthMethod: string, BearerToken: string, Meta: map(string) })
 export type ACLLoginParams = ReturnType<typeof ACLLoginParams.of>
+/**
+ * Login meta key with which a pod that has qualified service names renounces the service identity that is named like
+ * its ServiceAccount. That name belongs to the `default` namespace.
+ */
+export const NAMESPACED_LOGIN_META = 'hanse-namespaced'
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>

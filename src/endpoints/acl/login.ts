@@ -19,10 +19,20 @@ import {
   isPodRule,
   type LoginIdentity,
   matchingRules,
-  NAMESPACED_LOGIN_META,
+  RENEWAL_LOGIN_META,
+  renewalMeta,
+  renewedToken,
 } from '#acl'
 import { type Clock, networkOf } from '#base'
-import { type ACLAuthMethod, type ACLBindingRule, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
+import {
+  type ACLAuthMethod,
+  type ACLBindingRule,
+  ACLLoginRequest,
+  ACLLogoutRequest,
+  ACLToken,
+  bool,
+  NAMESPACED_LOGIN_META,
+} from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
 import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
@@ -101,11 +111,11 @@ export const login = writeOperation({
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
       // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
-      const token = buildLoginToken({ ...method, TokenLocality }, links, Auth.Meta, {
-        stored,
-        random,
-        wallMs: clock.wallMs(),
-      })
+      const isRenewal = Auth.Meta?.[RENEWAL_LOGIN_META] === 'true'
+      const meta = isRenewal ? renewalMeta(Auth.Meta, identity) : Auth.Meta
+      const dependencies = { stored, random, wallMs: clock.wallMs() }
+      const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
+      const token = isRenewal ? renewedToken(fresh, identity, dependencies) : fresh
       tx.putAclToken(token)
       return token
     })

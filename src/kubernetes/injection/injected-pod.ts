@@ -54,7 +54,7 @@ export function injectedPod(
   const applications = (containers: readonly Container[]) =>
     containers.map((container) => withVariables(withRewrittenHandlers(container, options.rewrittenHandlers), variables))
   const sidecars = sidecarServices(options).map((service, index) =>
-    sidecar({ service, index, users }, pod, options, settings),
+    sidecar({ service, index, users }, pod, options, settings, servers),
   )
   const drainSeconds = drainSecondsOf(pod, settings)
   const own = [initContainer(pod, options, settings, servers, users), ...(settings.nativeSidecars ? sidecars : [])]
@@ -255,6 +255,7 @@ function sidecar(
   pod: InjectablePod,
   options: PodOptions,
   settings: InjectionSettings,
+  { authMethod }: PodServerConnection,
 ): Container {
   const { envoyImage, imagePullPolicy, concurrency, sidecarResources } = settings
   const annotations = new Annotations(pod.metadata.annotations)
@@ -268,6 +269,10 @@ function sidecar(
     // pod terminates.
     ['--drain-strategy', 'immediate'],
   ]
+  const userMounts = annotations.objects('consul-sidecar-user-volume-mount') as NonNullable<Container['volumeMounts']>
+  // Envoy sends the ServiceAccount token to the servers, which log the pod in again if its ACL token is lost.
+  const mountsLogin =
+    authMethod !== '' && userMounts.every(({ mountPath }) => mountPath !== LOGIN_VOLUME_MOUNT.mountPath)
   return {
     name: named('envoy-sidecar', service, options),
     image: envoyImage,
@@ -285,7 +290,8 @@ function sidecar(
     },
     volumeMounts: [
       { name: VOLUME, mountPath: DATA_DIR, readOnly: true },
-      ...(annotations.objects('consul-sidecar-user-volume-mount') as NonNullable<Container['volumeMounts']>),
+      ...(mountsLogin ? [LOGIN_VOLUME_MOUNT] : []),
+      ...userMounts,
     ],
   }
 }

@@ -284,7 +284,8 @@ test('a pod without a mounted ServiceAccount token can still log in, and all sid
   const { volumes = [], initContainers = [] } = stored(pod, 'acl-tls').spec
   const names = new Set((volumes as readonly { readonly name: string }[]).map(({ name }) => name))
   const mounted = initContainers.flatMap(({ volumeMounts = [] }) => volumeMounts)
-  assert.ok(mounted.some(({ mountPath }) => mountPath === '/consul/login'))
+  // Both the init container and Envoy need the ServiceAccount token.
+  assert.equal(mounted.filter(({ mountPath }) => mountPath === '/consul/login').length, 2)
   assert.deepEqual(
     mounted.filter(({ name }) => !names.has(name)),
     [],

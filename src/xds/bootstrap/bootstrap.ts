@@ -6,12 +6,21 @@
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
+import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
+import { loginFilters, loginMetadata, type ProxyLogin } from './login.ts'
 import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
-import { addressAt, buildAdminPathListener, HTTP1, HTTP2, singleEndpointCluster } from './static-resources.ts'
+import {
+  addressAt,
+  buildAdminPathListener,
+  HTTP1,
+  HTTP2,
+  http2WithFilters,
+  singleEndpointCluster,
+} from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { extractedStatsTags, fixedStatsTags } from './stats-tags.ts'
 
@@ -38,6 +47,8 @@ export interface BootstrapOptions {
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
   readonly server: XdsServer
+  /** How the server logs the proxy in again if its token is lost. */
+  readonly login?: ProxyLogin
   /**
    * The address of Envoy's admin interface, or the path of its Unix socket. Only the user that runs Envoy can open that
    * socket.
@@ -116,7 +127,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
     static_resources: {
       clusters: [
-        serverCluster(options.server),
+        serverCluster(options),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
@@ -127,7 +138,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
-    dynamic_resources: dynamicResources(options.server.token),
+    dynamic_resources: dynamicResources(options),
   }
 }
 
@@ -146,7 +157,7 @@ const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version:
  */
 const RECONNECT_BACKOFF = { base_interval: '0.5s', max_interval: '3s' } as const
 
-const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
+const dynamicResources = ({ server, login }: BootstrapOptions): Bootstrap['dynamic_resources'] => ({
   lds_config: fromServer,
   cds_config: fromServer,
   ads_config: {
@@ -156,7 +167,7 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
     set_node_on_first_message_only: true,
     grpc_services: [
       {
-        initial_metadata: [{ key: 'x-consul-token', value: token }],
+        initial_metadata: [{ key: TOKEN_METADATA_KEY, value: server.token }, ...(login ? loginMetadata(login) : [])],
         envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER, retry_policy: { retry_back_off: RECONNECT_BACKOFF } },
       },
     ],
@@ -230,12 +241,12 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },
 }
 
-function serverCluster({ at, tls }: XdsServer): Cluster {
+function serverCluster({ server: { at, tls }, login }: BootstrapOptions): Cluster {
   return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...HTTP2,
+    ...(login ? http2WithFilters(loginFilters(login)) : HTTP2),
     ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
   })
 }

@@ -33,7 +33,7 @@ interface Merged {
 }
 
 /** Quotes an arbitrary string as a Lua literal. */
-const quoted = (text: string): string =>
+export const luaString = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`
 
 /**
@@ -51,13 +51,13 @@ function fetch(handle, cluster, path)
   return headers[":status"], body or ""
 end
 function envoy_on_request(handle)
-  if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${quoted(path)} then return end
+  if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${luaString(path)} then return end
   local status, text = fetch(handle, "${own}", "${ENVOY_METRICS_PATH}")
   if status ~= "200" then
     handle:respond({[":status"] = "503"}, text)
     return
   end
-  local app_status, metrics = fetch(handle, "${other}", ${quoted(service.path)})
+  local app_status, metrics = fetch(handle, "${other}", ${luaString(service.path)})
   if app_status ~= "200" then
     metrics = "# the application answers " .. app_status .. " to the question for its metrics\\n"
   end

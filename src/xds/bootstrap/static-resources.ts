@@ -12,11 +12,15 @@ type Address = Message<'envoy.config.core.v3.Address'>
 const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
 const protocolOptions = (
   explicit_http_config: NonNullable<Message<typeof HTTP_OPTIONS>['explicit_http_config']>,
+  more: Message<typeof HTTP_OPTIONS> = {},
 ): Partial<Cluster> => ({
-  typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config }) },
+  typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config, ...more }) },
 })
 /** Protocol options for gRPC clusters. */
 export const HTTP2 = protocolOptions({ http2_protocol_options: {} })
+/** Protocol options for a gRPC cluster with upstream HTTP filters. */
+export const http2WithFilters = (http_filters: readonly HttpFilter[]) =>
+  protocolOptions({ http2_protocol_options: {} }, { http_filters })
 /** Protocol options for Envoy's admin interface. */
 export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 

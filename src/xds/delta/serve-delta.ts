@@ -12,6 +12,7 @@ import { GRPC_STATUS, type GrpcCall, GrpcError, LimitedLog } from '#net'
 import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher } from '#proxy-watch'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
+import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import { fallbackResourcesFor, resourcesFor } from '../resources-for.ts'
 import { Revocation, withRevocation } from '../revocation/revocation.ts'
@@ -23,8 +24,6 @@ import { StreamBudgets, StreamMemory } from './memory-budget.ts'
 import type { DeltaResponse, EncodedResources, FallbackPolicy, Nack } from './types.ts'
 import { type DecodedRequest, type EnvoyNode, readNode, readRequest, responseBytes } from './wire.ts'
 
-/** The gRPC metadata key of the proxy's ACL token. */
-const TOKEN_METADATA_KEY = 'x-consul-token'
 /** Timeout of one blocking query for the proxy config. The token is authorized again after each query. */
 const CONFIG_WAIT_MS = 300_000
 /** Delay before retrying after the proxy config failed to build. */

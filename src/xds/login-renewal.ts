@@ -1,0 +1,104 @@
+/**
+ * Logs a pod in again when the ACL token in its Envoy's bootstrap is lost: the token was deleted or has expired, or the
+ * servers' data was restored or lost. Envoy's bootstrap cannot change while it runs, so the stream is served with the
+ * new token, which never leaves the server.
+ */
+import { createHash } from 'node:crypto'
+import { RENEWAL_LOGIN_META } from '#acl'
+import { type Clock, type Logger, messageOf } from '#base'
+import { ACLLoginRequest, map, parseGoJson, string } from '#codec'
+import { acl, type Endpoints } from '#endpoints'
+import { type GrpcCall, LimitedLog } from '#net'
+import {
+  LOGIN_BEARER_METADATA_KEY,
+  LOGIN_META_METADATA_KEY,
+  LOGIN_METHOD_METADATA_KEY,
+  TOKEN_METADATA_KEY,
+} from './login-metadata.ts'
+
+/** Minimum time between two logins with the same credential. Envoy reconnects several times as often. */
+const LOGIN_INTERVAL_MS = 5_000
+/** Maximum number of remembered logins. Beyond it, only the auth method's own limit on concurrent logins applies. */
+const MAX_RECENT_LOGINS = 10_000
+
+interface RecentLogin {
+  readonly untilMs: number
+  /** The new token; undefined if the login failed. */
+  readonly secret: Promise<string | undefined>
+}
+
+/** The dependencies of `LoginRenewal`. */
+export interface RenewalDependencies {
+  readonly endpoints: Endpoints
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** Replaces the lost tokens of a server's xDS streams. */
+export class LoginRenewal {
+  readonly #dependencies: RenewalDependencies
+  readonly #warnings: LimitedLog
+  /** By the hash of the credential, oldest first. */
+  readonly #recent = new Map<string, RecentLogin>()
+
+  constructor(dependencies: RenewalDependencies) {
+    this.#dependencies = dependencies
+    this.#warnings = new LimitedLog(dependencies.log, dependencies.clock)
+  }
+
+  /** Returns the call with a new token if its own is lost and its pod can log in; otherwise the call itself. */
+  async withValidToken(call: GrpcCall): Promise<GrpcCall> {
+    if (call.metadata(LOGIN_BEARER_METADATA_KEY) === '' || (await this.#hasKnownToken(call))) return call
+    const secret = await this.#recentLogin(call).secret
+    if (secret === undefined) return call
+    return { ...call, metadata: (name) => (name === TOKEN_METADATA_KEY ? secret : call.metadata(name)) }
+  }
+
+  async #hasKnownToken(call: GrpcCall): Promise<boolean> {
+    try {
+      await this.#dependencies.endpoints.permissionsOf(call.metadata(TOKEN_METADATA_KEY), call.remote.address)
+      return true
+    } catch {
+      // A secondary asks the primary about an unknown token, so the error is not always "ACL not found".
+      return false
+    }
+  }
+
+  #recentLogin(call: GrpcCall): RecentLogin {
+    const nowMs = this.#dependencies.clock.nowMs()
+    for (const [key, { untilMs }] of this.#recent) {
+      if (untilMs > nowMs && this.#recent.size < MAX_RECENT_LOGINS) break
+      this.#recent.delete(key)
+    }
+    const parts = [LOGIN_METHOD_METADATA_KEY, LOGIN_META_METADATA_KEY, LOGIN_BEARER_METADATA_KEY]
+    const key = createHash('sha256')
+      .update(parts.map((name) => call.metadata(name)).join('\n'))
+      .digest('base64')
+    const recent = this.#recent.get(key) ?? { untilMs: nowMs + LOGIN_INTERVAL_MS, secret: this.#login(call) }
+    this.#recent.set(key, recent)
+    return recent
+  }
+
+  async #login(call: GrpcCall): Promise<string | undefined> {
+    const { endpoints, log } = this.#dependencies
+    const remoteAddress = call.remote.address
+    try {
+      const json = parseGoJson(Buffer.from(call.metadata(LOGIN_META_METADATA_KEY), 'base64url').toString('utf8'))
+      const Auth = {
+        AuthMethod: call.metadata(LOGIN_METHOD_METADATA_KEY),
+        BearerToken: call.metadata(LOGIN_BEARER_METADATA_KEY),
+        Meta: { ...map(string).fromJson(json, 'Meta', { unknownKeys: 'refuse' }), [RENEWAL_LOGIN_META]: 'true' },
+      }
+      const token = await endpoints.call(acl.login, ACLLoginRequest.of({ Auth }), { remoteAddress })
+      log.info("logged a pod in again, because its Envoy's ACL token is unknown", {
+        from: remoteAddress,
+        accessor: token.AccessorID,
+      })
+      return token.SecretID
+    } catch (error) {
+      const facts = { from: remoteAddress, error: messageOf(error) }
+      this.#warnings.warn(remoteAddress, "failed to log a pod in again after its Envoy's ACL token was lost", facts)
+      return undefined
+    }
+  }
+}
