@@ -237,6 +237,24 @@ test('a named port cannot be used to bypass required L7 filters', async () => {
   assert.deepEqual(Object.keys(chains(own, 'own')), ['', '*'])
 })
 
+test('an L7 port cannot be used to bypass a required network filter', async () => {
+  const Arguments = {
+    Protocol: 'tcp',
+    ListenerType: 'inbound',
+    PluginConfig: { VmConfig: { Code: { Local: { Filename: '/guard.wasm' } } } },
+  }
+  const { resources } = await told({
+    protocol: 'tcp',
+    ports: [{ Name: 'web', Port: 9090, Protocol: 'http' }],
+    extensions: [{ Name: 'builtin/wasm', Required: true, Arguments }],
+  })
+  const chain = listenerOf(resources, LISTENER).filter_chains?.find(({ name }) => name === 'local_app_web')
+  assert.deepEqual(
+    chain?.filters?.map(({ name }) => name),
+    ['envoy.filters.network.wasm', 'envoy.filters.network.http_connection_manager'],
+  )
+})
+
 test('a property override with an invalid path is reported with its target resource', async () => {
   const patch = (Path: string, Value: unknown) => ({
     ...{ Op: 'add', Path, Value },

@@ -203,10 +203,14 @@ for (const [version, binary] of [
 
     test("a deny intention closes the connections on every port of its service, but not another service's", async () => {
       const [cache = '', db = ''] = named('cache', 'store')
-      const second = await application(createTcpServer((socket) => void socket.write(GREETING)))
+      const second = await application(
+        createTcpServer((socket) => void socket.write(GREETING)),
+        '127.0.0.2',
+      )
+      const proxy = { Config: { [LOCAL_FALLBACK_ADDRESS_CONFIG]: '127.0.0.2' } }
       await pod.register(
         { name: cache, port: ports.database },
-        { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }] },
+        { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }], proxy },
       )
       const [other, ...denied] = [await greeted(cache), await greeted(db), await greeted(`second.port.${db}`)]
       await intend(db, { Action: 'deny' })

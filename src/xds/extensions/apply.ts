@@ -51,6 +51,7 @@ export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: stri
     protocol: group.protocol,
     supportsLambda: true,
     clusterSuffix: clusterSuffixOf(group),
+    filtersL7Connections: proxyConfig.Public.Shared,
   }
 }
 
@@ -67,6 +68,7 @@ export function extendedGroup(proxyConfig: SidecarConfig, group: InboundGroup): 
     protocol: group.protocol,
     supportsLambda: true,
     clusterSuffix: clusterSuffixOf(group),
+    filtersL7Connections: true,
   }
 }
 

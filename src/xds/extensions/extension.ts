@@ -26,6 +26,11 @@ export interface ExtendedProxy {
   readonly supportsLambda: boolean
   /** Keeps the clusters that extensions add apart from those of the proxy's other services. */
   readonly clusterSuffix?: string
+  /**
+   * Whether an inbound network filter also goes on L7 filter chains. Set where a port's own protocol would otherwise
+   * exempt the port from the service's extension.
+   */
+  readonly filtersL7Connections?: boolean
 }
 
 /** A resource with its direction and upstream. */
@@ -94,10 +99,10 @@ export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): 
   ...filters.slice(-1),
 ]
 
-/** Adds a network filter to the listener's L4 filter chains. */
-export const withNetworkFilter = (listener: Listener, added: Filter): Listener =>
+/** Adds a network filter to the listener's L4 filter chains, or to all of its filter chains. */
+export const withNetworkFilter = (listener: Listener, added: Filter, includesL7 = false): Listener =>
   withChains(listener, (chain) =>
-    chain.filters?.some((filter) => connectionManagerOf(filter))
+    !includesL7 && chain.filters?.some((filter) => connectionManagerOf(filter))
       ? chain
       : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
   )

@@ -55,10 +55,14 @@ export function wasm(
             typed_config: typed('envoy.extensions.filters.http.wasm.v3.Wasm', { config }),
           }),
         )
-      : withNetworkFilter(listener, {
-          name: 'envoy.filters.network.wasm',
-          typed_config: typed('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
-        }),
+      : withNetworkFilter(
+          listener,
+          {
+            name: 'envoy.filters.network.wasm',
+            typed_config: typed('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
+          },
+          ListenerType !== 'outbound' && proxy.filtersL7Connections,
+        ),
   )
   return { ...change, clusters: source?.clusters ?? [] }
 }
