@@ -27,6 +27,7 @@ import {
 } from '../api/resources.ts'
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
+import { type BackendService, trimBackendService } from '../gateway-api/backends.ts'
 import {
   GATEWAY_CLASSES,
   GATEWAYS,
@@ -97,7 +98,7 @@ export class ApiGateways {
   readonly #services: Informer<Service>
   readonly #deployments: Informer<KubeObject>
   /** Informer for the Kubernetes Services in all namespaces, which routes may use as backends. */
-  readonly #backends: Informer<Service>
+  readonly #backends: Informer<BackendService>
   readonly #pods: Informer<Pod>
   #plan: GatewayApiPlan | undefined
   /**
@@ -124,7 +125,7 @@ export class ApiGateways {
     this.#httpRoutes = all(HTTP_ROUTES)
     this.#grants = all(REFERENCE_GRANTS)
     this.#namespaces = all(NAMESPACES)
-    this.#backends = all(SERVICES)
+    this.#backends = new Informer({ resource: SERVICES, trim: trimBackendService, onChange }, dependencies)
     this.#services = local(SERVICES)
     this.#deployments = local(DEPLOYMENTS)
     // List the ServiceAccount first, since pods cannot start without their ServiceAccount.

@@ -30,6 +30,12 @@ export interface BackendService extends KubeObject {
   }
 }
 
+/** Drops all other fields of a Service, because the controller caches every Service of the cluster. */
+export function trimBackendService({ metadata, spec }: BackendService): BackendService {
+  const { name, namespace = '', creationTimestamp = '' } = metadata
+  return { metadata: { name, namespace, creationTimestamp }, spec: { ports: spec?.ports ?? [] } }
+}
+
 export interface BackendObjects {
   readonly grants: readonly ReferenceGrant[]
   /** Flat by default. */
