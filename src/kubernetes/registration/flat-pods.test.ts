@@ -28,7 +28,7 @@ test('a pod keeps its default port, and a port of the Service with another targe
     plain,
   )
   // Consul ignores targetPort, so manifests written for it may have a wrong one.
-  assert.deepEqual(outcome([{ port: 80 }], {}), plain)
+  assert.deepEqual(outcome([{ port: 80 }, { port: 443 }], {}), plain)
   assert.deepEqual(
     outcome([{ port: 80 }], { ports: { old: 80, http: 8080 }, annotations: { 'connect-service-port': 'http' } }),
     plain,

@@ -125,8 +125,9 @@ export function flatRoutesOf(
   // only if the pod declares the target, and the default port is merely the first that the pod declares.
   const usesDefault =
     isOwn && (main?.target === defaultPort || defaultPort !== declared[0] || !declared.includes(main?.target ?? 0))
+  const ignoresTargets = usesDefault && main?.target !== defaultPort
   return routes.map((route) => {
-    const isMain = route === main || route.target === main?.target
+    const isMain = route.target === main?.target || (ignoresTargets && !declared.includes(route.target))
     const unnamed = { ...route, name: '', target: defaultPort, protocol: '', isMain }
     if (isMain && usesDefault) return unnamed
     return { ...unnamed, name: flatPortName(selection.service, route.port), target: route.target }
