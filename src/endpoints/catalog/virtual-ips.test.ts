@@ -13,6 +13,7 @@ import {
   RegisterRequest,
   ServiceConnect,
   ServiceDefaults,
+  ServiceIntentions,
   ServiceSpecificRequest,
   ServiceVirtualIp,
   TerminatingGateway,
@@ -45,6 +46,8 @@ test('each mesh service has a virtual IP until nothing refers to its name', asyn
     tx.putService('n1', sidecarOf('web'))
   })
   await has({ web: '240.0.0.1' })
+  // A wildcard is not a service.
+  for (const Name of ['*', 'prod_*']) await state.write((tx) => tx.putConfigEntry(ServiceIntentions.of({ Name })))
   await state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'db' })))
   await has({ db: '240.0.0.2', web: '240.0.0.1' })
 
