@@ -7,6 +7,7 @@ import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'
+import { wildcardOf } from './namespaces.ts'
 
 /** A call from a service in one datacenter to another service in any datacenter. */
 export interface ServicePair {
@@ -70,14 +71,19 @@ function decidingIntention(
   { source, sourceDatacenter }: ServicePair,
 ): Intention | undefined {
   const fitting = intentions
-    .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
+    .filter(
+      ({ SourceName, SourcePeer }) =>
+        !SourcePeer && [source, wildcardOf(source), '*'].some((name) => isSameName(SourceName, name)),
+    )
     .filter((each) => appliesToDatacenter(each, sourceDatacenter))
   // The list is sorted by precedence. An older config entry may list the same source twice, in different letter case;
   // the stricter intention wins.
   const [first] = fitting
   const equals = fitting.filter(
-    ({ Precedence, SourceDatacenter }) =>
-      Precedence === first?.Precedence && SourceDatacenter === first.SourceDatacenter,
+    ({ Precedence, SourceName, SourceDatacenter }) =>
+      Precedence === first?.Precedence &&
+      isSameName(SourceName, first.SourceName) &&
+      SourceDatacenter === first.SourceDatacenter,
   )
   return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => !Action) ?? first
 }

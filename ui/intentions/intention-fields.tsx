@@ -7,6 +7,7 @@ import { useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import type { IntentionDraft } from './intention.ts'
+import { DEFAULT_NAMESPACE, serviceLabel } from './namespaces.ts'
 import { PermissionsField } from './permission-field.tsx'
 
 interface FieldsProps {
@@ -46,7 +47,9 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
             </select>
           </label>
           <p class="soft" id="every">
-            Suggestions include services from all datacenters; * matches every service.
+            Suggestions include services from all datacenters; * matches every service. A service of a namespace is
+            named <code>namespace_service</code>, and <code>namespace_*</code> matches all of them;{' '}
+            <code>default_*</code> matches the services without such a prefix.
           </p>
           <ServiceNames />
         </>
@@ -112,11 +115,20 @@ export function ServiceNames() {
     { polls: true },
   )
   const services = lives.flatMap(({ value }) => value ?? []).filter(({ Kind }) => Kind === '')
+  const namespaceOf = new Map(services.flatMap(({ Name, Namespace }) => (Namespace ? [[Name, Namespace]] : [])))
+  const namespaces = namespaceOf.size === 0 ? [] : [...new Set([DEFAULT_NAMESPACE, ...namespaceOf.values()])].sort()
   return (
     <datalist id="services">
       <option value="*">every service</option>
+      {namespaces.map((name) => (
+        <option key={`${name}_*`} value={`${name}_*`}>
+          every service of namespace {name}
+        </option>
+      ))}
       {[...new Set(services.map(({ Name }) => Name))].sort().map((name) => (
-        <option key={name} value={name} />
+        <option key={name} value={name}>
+          {namespaceOf.has(name) && serviceLabel(name, namespaceOf.get(name))}
+        </option>
       ))}
     </datalist>
   )

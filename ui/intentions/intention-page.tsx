@@ -23,6 +23,7 @@ import {
   sourceLabelOf,
 } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
+import { useNamespaces } from './namespaces.ts'
 
 interface IntentionProps {
   readonly datacenter: string
@@ -36,7 +37,10 @@ export function IntentionPage({ datacenter, names }: IntentionProps) {
   const { query } = currentRoute.value
   const begun = { SourceName: query.get('source') ?? '', DestinationName: query.get('destination') ?? '' }
   const { value } = live
-  const title = value ? `${sourceLabelOf(value)} → ${nameOf(value.DestinationName)}` : 'Intention'
+  const namespaceOf = useNamespaces(value ? [value.SourceName, value.DestinationName] : [])
+  const title = value
+    ? `${sourceLabelOf(value, namespaceOf)} → ${nameOf(value.DestinationName, namespaceOf)}`
+    : 'Intention'
   return (
     <Page
       title={isNew ? 'Create an intention' : title}

@@ -4,6 +4,7 @@
 import { pathTo } from '../parts/router.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import type { Intention, Permission } from '../server/responses.ts'
+import { type NamespaceLookup, serviceLabel, wildcardNamespace } from './namespaces.ts'
 
 const ALL = '/v1/connect/intentions'
 
@@ -103,14 +104,17 @@ export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter:
 }
 
 /** The display name of an intention's source. */
-export function sourceLabelOf({
-  SourceName,
-  SourceDatacenter,
-}: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): string {
-  return SourceDatacenter ? `${nameOf(SourceName)} in ${SourceDatacenter}` : nameOf(SourceName)
+export function sourceLabelOf(
+  { SourceName, SourceDatacenter }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>,
+  namespaceOf?: NamespaceLookup,
+): string {
+  const name = nameOf(SourceName, namespaceOf)
+  return SourceDatacenter ? `${name} in ${SourceDatacenter}` : name
 }
 
 /** The display name of a service in an intention. */
-export function nameOf(service: string): string {
-  return service === '*' ? 'every service' : service
+export function nameOf(service: string, namespaceOf?: NamespaceLookup): string {
+  const namespace = wildcardNamespace(service)
+  if (namespace !== undefined) return `every service of namespace ${namespace}`
+  return service === '*' ? 'every service' : serviceLabel(service, namespaceOf?.(service))
 }

@@ -5,12 +5,21 @@ import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
+import {
+  ANY_NAMESPACE,
+  type NamespaceLookup,
+  namespaceChoice,
+  namespaceOption,
+  serviceLabel,
+  useNamespaces,
+  wildcardNamespace,
+} from './namespaces.ts'
 
 const CALLS = {
   name: 'calls',
@@ -20,6 +29,9 @@ const CALLS = {
 
 export function IntentionsPage({ datacenter }: { readonly datacenter: string }) {
   const live = useLive<readonly Intention[]>(apiPath(datacenter, '/v1/connect/intentions'))
+  const names = (live.value ?? []).flatMap(endsOf)
+  const namespaceOf = useNamespaces(names)
+  const namespaces = namespaceChoice(names.map((name) => wildcardNamespace(name) ?? namespaceOf(name)))
   const create = (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'intentions', 'create'))}>
       Create
@@ -32,7 +44,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         none matches, the default policy decides.
       </p>
       <IntentionCheck datacenter={datacenter} />
-      <Search label="Search by service" choices={[CALLS]} />
+      <Search label="Search by service" choices={namespaces ? [namespaces, CALLS] : [CALLS]} />
       <QueryResult
         live={live}
         needs="intentions:read"
@@ -43,7 +55,9 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
           </Notice>
         }
       >
-        {(intentions) => <List datacenter={datacenter} intentions={intentions} />}
+        {(intentions) => (
+          <List datacenter={datacenter} intentions={intentions} namespaceOf={namespaceOf} namespaces={namespaces} />
+        )}
       </QueryResult>
     </Page>
   )
@@ -54,17 +68,34 @@ function actionOf({ Action }: Intention): string {
   return Action || 'requests'
 }
 
-function List({ datacenter, intentions }: { readonly datacenter: string; readonly intentions: readonly Intention[] }) {
+/** An intention's source and destination. */
+export function endsOf({ SourceName, DestinationName }: Intention): readonly string[] {
+  return [SourceName, DestinationName]
+}
+
+interface ListProps extends Omit<IntentionRowProps, 'intention'> {
+  readonly intentions: readonly Intention[]
+  readonly namespaces: ListFilter | undefined
+}
+
+function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
+  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedValue(namespaces)
+  const isInNamespace = (name: string) =>
+    name !== '*' && namespaceOption(wildcardNamespace(name) ?? namespaceOf(name)) === namespace
+  const labelsOf = (each: Intention) => endsOf(each).map((name) => serviceLabel(name, namespaceOf(name)))
   const [text, action] = [searchText(), selectedValue(CALLS)]
   const shown = useMemo(
     () =>
       intentions
         .filter((each) =>
-          `${each.SourceName} ${each.SourceDatacenter ?? ''} ${each.DestinationName}`.toLowerCase().includes(text),
+          `${each.SourceName} ${each.SourceDatacenter ?? ''} ${each.DestinationName} ${labelsOf(each).join(' ')}`
+            .toLowerCase()
+            .includes(text),
         )
         .filter((each) => action === 'any' || action === actionOf(each))
+        .filter((each) => namespace === ANY_NAMESPACE || endsOf(each).some(isInNamespace))
         .toSorted((left, right) => right.Precedence - left.Precedence),
-    [intentions, text, action],
+    [intentions, text, action, namespace, namespaceOf],
   )
   return (
     <FilteredRows
@@ -74,7 +105,7 @@ function List({ datacenter, intentions }: { readonly datacenter: string; readonl
       items={shown}
       keyOf={(each) => `${each.SourceName} ${each.DestinationName} ${each.SourceDatacenter ?? ''}`}
     >
-      {(intention) => <IntentionRow datacenter={datacenter} intention={intention} />}
+      {(intention) => <IntentionRow datacenter={datacenter} intention={intention} namespaceOf={namespaceOf} />}
     </FilteredRows>
   )
 }
@@ -82,9 +113,10 @@ function List({ datacenter, intentions }: { readonly datacenter: string; readonl
 interface IntentionRowProps {
   readonly datacenter: string
   readonly intention: Intention
+  readonly namespaceOf: NamespaceLookup
 }
 
-export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
+export function IntentionRow({ datacenter, intention, namespaceOf }: IntentionRowProps) {
   const { DestinationName, Permissions, Description = '', Meta } = intention
   const action = actionOf(intention)
   const notes = [action === 'requests' ? pluralize(Permissions?.length ?? 0, 'permission') : '', Description]
@@ -92,10 +124,10 @@ export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
     <a href={intentionUrl(datacenter, intention)}>
       <span class={`badge action ${action}`}>{action === 'requests' ? 'per request' : action}</span>
       <span class="name pair">
-        <bdi>{sourceLabelOf(intention)}</bdi>
+        <bdi>{sourceLabelOf(intention, namespaceOf)}</bdi>
         <span aria-hidden="true">→</span>
         <span class="unseen"> to </span>
-        <bdi>{nameOf(DestinationName)}</bdi>
+        <bdi>{nameOf(DestinationName, namespaceOf)}</bdi>
       </span>
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
       {isManagedByKubernetes(Meta) && <span class="badge">Managed by Kubernetes</span>}

@@ -13,6 +13,8 @@ export interface CheckCounts {
 /** An item in the service list. */
 export interface ServiceSummary extends CheckCounts {
   readonly Name: string
+  /** The Kubernetes namespace, if the name is `<namespace>_<service>`. */
+  readonly Namespace?: string
   readonly Kind: string
   readonly Tags: readonly string[]
   readonly ExternalSources: readonly string[]

@@ -2,11 +2,13 @@
  * The services behind an ingress or terminating gateway.
  */
 
+import { useNamespaces } from '../intentions/namespaces.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import { ServiceName } from './service-name.tsx'
 
 /** A service linked to a gateway. */
 interface GatewayService {
@@ -18,6 +20,7 @@ interface GatewayService {
 
 export function GatewayServices({ datacenter, gateway }: { readonly datacenter: string; readonly gateway: string }) {
   const live = useLive<readonly GatewayService[]>(apiPath(datacenter, '/v1/catalog/gateway-services', gateway))
+  const namespaceOf = useNamespaces((live.value ?? []).map(({ Service }) => Service.Name))
   return (
     <QueryResult
       live={live}
@@ -33,7 +36,7 @@ export function GatewayServices({ datacenter, gateway }: { readonly datacenter: 
         <Rows label="Linked services" items={services} keyOf={({ Service, Port }) => `${Service.Name} ${Port}`}>
           {({ Service, Port = 0, Protocol = '', Hosts }) => (
             <a href={pathTo(datacenter, 'services', Service.Name)}>
-              <bdi class="name">{Service.Name}</bdi>
+              <ServiceName name={Service.Name} namespace={namespaceOf(Service.Name)} />
               <span class="notes soft">{[Protocol, ...(Hosts ?? [])].filter((text) => text !== '').join(' · ')}</span>
               {Port > 0 && <span class="count">port {Port}</span>}
             </a>

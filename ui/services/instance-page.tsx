@@ -2,7 +2,9 @@
  * The service instance page, with tabs for its health checks, its sidecar's upstreams and exposed paths, its addresses
  * and its metadata.
  */
+
 import type { ComponentChildren } from 'preact'
+import { serviceLabel, useNamespaces } from '../intentions/namespaces.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
@@ -152,6 +154,7 @@ function WithSidecar({ datacenter, instance: { Node, Service }, children }: With
 
 function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonly proxy: ProxyRegistration }) {
   const upstreams = proxy.Upstreams ?? []
+  const namespaceOf = useNamespaces(upstreams.map(({ DestinationName }) => DestinationName))
   if (upstreams.length === 0) return <Notice title="No upstreams are registered" />
   return (
     <>
@@ -174,7 +177,7 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
               <bdi class="name">{DestinationName}</bdi>
             ) : (
               <a class="name" href={pathTo(Datacenter || datacenter, 'services', DestinationName)}>
-                <bdi>{DestinationName}</bdi>
+                <bdi>{serviceLabel(DestinationName, namespaceOf(DestinationName))}</bdi>
               </a>
             )}
             {Datacenter && Datacenter !== datacenter && <bdi class="badge">{Datacenter}</bdi>}

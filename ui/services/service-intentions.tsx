@@ -3,7 +3,8 @@
  */
 
 import { appliesToDatacenter } from '../intentions/intention.ts'
-import { IntentionRow } from '../intentions/intentions-page.tsx'
+import { endsOf, IntentionRow } from '../intentions/intentions-page.tsx'
+import { useNamespaces } from '../intentions/namespaces.ts'
 import { QueryResult } from '../parts/parts.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
@@ -57,6 +58,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   // An intention whose source is in another datacenter does not apply to calls from this datacenter.
   const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
     (found[service] ?? []).filter((each) => by === 'destination' || appliesToDatacenter(each, datacenter))
+  const namespaceOf = useNamespaces(fitting(live.value ?? {}).flatMap(endsOf))
   return (
     <section>
       <h2>{title}</h2>
@@ -74,7 +76,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
               `${SourceName} ${DestinationName} ${SourceDatacenter}`
             }
           >
-            {(intention) => <IntentionRow datacenter={datacenter} intention={intention} />}
+            {(intention) => <IntentionRow datacenter={datacenter} intention={intention} namespaceOf={namespaceOf} />}
           </Rows>
         )}
       </QueryResult>

@@ -2,6 +2,7 @@
  * The service page, with tabs for instances, topology, routing, intentions and tags.
  */
 
+import { localName, namespaceOption } from '../intentions/namespaces.ts'
 import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
@@ -51,7 +52,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
   const hrefOf = (name: ServiceTab) => pathTo(datacenter, 'services', service, name)
   return (
     <Page title={service} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'services')}>Services</a>}>
-      {summary !== undefined && <Summary summary={summary} />}
+      {summary !== undefined && <Summary datacenter={datacenter} summary={summary} />}
       <Tabs
         label="Service details"
         tabs={tabs.map((name) => ({ href: hrefOf(name), title: TABS[name], count: countOf(name, summary) }))}
@@ -77,8 +78,8 @@ function countOf(tab: ServiceTab, summary: ServiceSummary | undefined): number |
   return tab === 'tags' ? summary?.Tags.length : undefined
 }
 
-function Summary({ summary }: { readonly summary: ServiceSummary }) {
-  const { Kind, ExternalSources, ConnectedWithProxy, ChecksCritical, ChecksWarning } = summary
+function Summary({ datacenter, summary }: { readonly datacenter: string; readonly summary: ServiceSummary }) {
+  const { Name, Namespace, Kind, ExternalSources, ConnectedWithProxy, ChecksCritical, ChecksWarning } = summary
   const health = healthOf(summary)
   const failing = ChecksCritical + ChecksWarning
   return (
@@ -87,6 +88,11 @@ function Summary({ summary }: { readonly summary: ServiceSummary }) {
         health={health}
         words={failing > 0 ? `${pluralize(failing, 'check')} not passing` : HEALTH_LABELS[health]}
       />
+      {Namespace !== undefined && (
+        <a href={withQuery(pathTo(datacenter, 'services'), { namespace: namespaceOption(Namespace) })}>
+          <bdi>{localName(Name, Namespace)}</bdi> in namespace <bdi>{Namespace}</bdi>
+        </a>
+      )}
       {Object.hasOwn(GATEWAY_KIND_LABELS, Kind) && <span>{GATEWAY_KIND_LABELS[Kind]}</span>}
       {Kind === 'connect-proxy' && <span>Sidecar proxy</span>}
       {ExternalSources.map((source) => (

@@ -3,6 +3,7 @@
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
+import { ANY_NAMESPACE, namespaceChoice, namespaceOption, serviceLabel } from '../intentions/namespaces.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
@@ -11,6 +12,7 @@ import { type Live, useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-badges.tsx'
+import { ServiceName } from './service-name.tsx'
 
 const WHERE: ListFilter = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }
 const HEALTH: ListFilter = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
@@ -49,7 +51,10 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const silent = isAll ? names.filter((_, index) => lives[index]?.error !== undefined) : []
   const live = joined(names, lives)
   const source = sourceChoice(live.value ?? [])
-  const choices = [...(all.length > 1 ? [WHERE] : []), HEALTH, KIND, ...(source === undefined ? [] : [source]), SORT]
+  const namespaces = namespaceChoice((live.value ?? []).map(({ Namespace }) => Namespace))
+  const choices = [all.length > 1 ? WHERE : undefined, namespaces, HEALTH, KIND, source, SORT].filter(
+    (each) => each !== undefined,
+  )
   return (
     <Page title="Services" datacenter={datacenter}>
       <Search label="Search by name or tag" choices={choices} />
@@ -70,7 +75,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
           </Notice>
         }
       >
-        {(services) => <List services={services} showsDatacenter={isAll} source={source} />}
+        {(services) => <List services={services} showsDatacenter={isAll} source={source} namespaces={namespaces} />}
       </QueryResult>
     </Page>
   )
@@ -104,13 +109,15 @@ interface ListProps {
   readonly services: readonly Listed[]
   readonly showsDatacenter: boolean
   readonly source: ListFilter | undefined
+  readonly namespaces: ListFilter | undefined
 }
 
-function List({ services, showsDatacenter, source: sources }: ListProps) {
+function List({ services, showsDatacenter, source: sources, namespaces }: ListProps) {
   const text = searchText()
   const health = selectedValue(HEALTH)
   const kind = selectedValue(KIND)
   const source = sources === undefined ? 'any' : selectedValue(sources)
+  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedValue(namespaces)
   const sort = selectedValue(SORT)
   const shown = useMemo(
     () =>
@@ -118,9 +125,12 @@ function List({ services, showsDatacenter, source: sources }: ListProps) {
         .filter((service) => health === 'any' || healthOf(service) === health)
         .filter(({ Kind }) => kind === 'any' || (Kind || 'service') === kind)
         .filter(({ ExternalSources: from }) => source === 'any' || (from.length ? from : [NO_SOURCE]).includes(source))
-        .filter(({ Name, Tags }) => [Name, ...Tags].some((each) => each.toLowerCase().includes(text)))
+        .filter(({ Namespace }) => namespace === ANY_NAMESPACE || namespaceOption(Namespace) === namespace)
+        .filter(({ Name, Namespace, Tags }) =>
+          [Name, serviceLabel(Name, Namespace), ...Tags].some((each) => each.toLowerCase().includes(text)),
+        )
         .sort(ORDERS[sort]),
-    [services, text, health, kind, source, sort],
+    [services, text, health, kind, source, namespace, sort],
   )
   return (
     <FilteredRows
@@ -140,7 +150,7 @@ function Row({ service, showsDatacenter }: { readonly service: Listed; readonly 
   return (
     <a href={pathTo(service.datacenter, 'services', Name)}>
       <HealthMark health={healthOf(service)} />
-      <bdi class="name">{Name}</bdi>
+      <ServiceName name={Name} namespace={service.Namespace} />
       {showsDatacenter && <bdi class="badge">{service.datacenter}</bdi>}
       <span class="notes soft">
         {[GATEWAY_KIND_LABELS[Kind], ...Tags].filter((note) => note !== undefined).join(' · ')}

@@ -12,6 +12,7 @@ import { pathTo } from '../parts/router.ts'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { describeCall, EdgeIntention } from './edge-intention.tsx'
+import { ServiceName } from './service-name.tsx'
 
 /** A service in a specific datacenter. */
 interface ServiceRef {
@@ -21,6 +22,7 @@ interface ServiceRef {
 
 /** A downstream or upstream of the service that the page shows. */
 interface Neighbour extends ServiceRef {
+  readonly namespace?: string | undefined
   readonly health: Health
   readonly pair: ServicePair
 }
@@ -76,7 +78,13 @@ function Calls({ datacenter, service, near }: CallsProps) {
   )
   const neighbour = ({ name, datacenter: where }: ServiceRef, pair: ServicePair): Neighbour => {
     const found = all.find((each) => each.datacenter === where && each.name === name)
-    return { name, datacenter: where, pair, health: found === undefined ? 'unknown' : healthOf(found.summary) }
+    return {
+      name,
+      namespace: found?.summary.Namespace,
+      datacenter: where,
+      pair,
+      health: found === undefined ? 'unknown' : healthOf(found.summary),
+    }
   }
   const callers = calling.map((caller) =>
     neighbour(caller, { source: caller.name, sourceDatacenter: caller.datacenter, destination: service }),
@@ -102,6 +110,7 @@ function Calls({ datacenter, service, near }: CallsProps) {
         <TopologyDiagram
           datacenter={datacenter}
           service={service}
+          namespace={own?.Namespace}
           health={own === undefined ? 'unknown' : healthOf(own)}
           callers={callers}
           upstreams={upstreams}
@@ -130,6 +139,7 @@ const INITIAL_NEIGHBOUR_COUNT = 12
 interface TopologyDiagramProps {
   readonly datacenter: string
   readonly service: string
+  readonly namespace?: string | undefined
   readonly health: Health
   readonly callers: readonly Neighbour[]
   readonly upstreams: readonly Neighbour[]
@@ -137,7 +147,15 @@ interface TopologyDiagramProps {
 }
 
 /** Draws the downstreams on the left, the service in the middle and the upstreams on the right. */
-export function TopologyDiagram({ datacenter, service, health, callers, upstreams, decide }: TopologyDiagramProps) {
+export function TopologyDiagram({
+  datacenter,
+  service,
+  namespace,
+  health,
+  callers,
+  upstreams,
+  decide,
+}: TopologyDiagramProps) {
   const [isAll, setAll] = useState(false)
   const [edited, setEdited] = useState<ServicePair>()
   const sides = [callers, upstreams].map((side) => {
@@ -167,7 +185,7 @@ export function TopologyDiagram({ datacenter, service, health, callers, upstream
         />
         <div class="card this">
           <HealthMark health={health} />
-          <bdi class="name">{service}</bdi>
+          <ServiceName name={service} namespace={namespace} />
         </div>
         <Curves
           width={GAP_PX}
@@ -216,13 +234,13 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
       <h3>{title}</h3>
       {side.length === 0 && <p class="soft">no service</p>}
       <ul>
-        {side.map(({ name, datacenter: where, health, pair }) => {
+        {side.map(({ name, namespace, datacenter: where, health, pair }) => {
           const { verdict } = decide(pair)
           return (
             <li key={`${where}/${name}`}>
               <a class="card" href={pathTo(where, 'services', name, 'topology')}>
                 <HealthMark health={health} />
-                <bdi class="name">{name}</bdi>
+                <ServiceName name={name} namespace={namespace} />
                 {where !== datacenter && <bdi class="badge">{where}</bdi>}
               </a>
               <button

@@ -5,6 +5,7 @@
  *
  * `?about=web` (repeatable) limits the result to the named services and their downstream services.
  */
+import { splitQualifiedName } from '#base'
 import {
   type CheckServiceNode,
   ChecksInStateRequest,
@@ -35,6 +36,8 @@ interface Called {
 
 interface ServiceSummary extends CheckCounts {
   readonly Name: string
+  /** The Kubernetes namespace that qualifies the name. Omitted for any other name, even if the name contains `_`. */
+  readonly Namespace?: string
   readonly Kind: string
   readonly Tags: readonly string[]
   /** The systems that registered the service, such as `kubernetes`, if they identify themselves. */
@@ -91,6 +94,7 @@ function summarizeServices(instances: readonly CheckServiceNode[]): readonly Ser
   const sidecars = Map.groupBy(proxies, ({ DestinationServiceName }) => DestinationServiceName)
   return [...services].map(([Name, of]) => ({
     Name,
+    ...namespaceOf(Name, of),
     Kind: of[0]?.Service?.Kind ?? '',
     Tags: distinct(of.flatMap(({ Service }) => Service?.Tags ?? [])),
     ExternalSources: distinct(of.map(({ Service }) => Service?.Meta?.['external-source'] ?? '')),
@@ -99,6 +103,13 @@ function summarizeServices(instances: readonly CheckServiceNode[]): readonly Ser
     Calls: callsOf(sidecars.get(Name) ?? []),
     ...countChecks(of.map(({ Checks }) => Checks)),
   }))
+}
+
+function namespaceOf(service: string, instances: readonly CheckServiceNode[]): Pick<ServiceSummary, 'Namespace'> {
+  const { namespace, name } = splitQualifiedName(service)
+  const isQualified =
+    name !== service && instances.some(({ Service }) => Service?.Meta?.['k8s-namespace'] === namespace)
+  return isQualified ? { Namespace: namespace } : {}
 }
 
 /** Returns the named services and their downstream services, or all services if no names are given. */

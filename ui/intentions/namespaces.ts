@@ -1,0 +1,75 @@
+/**
+ * Namespaces in service names: `<namespace>_<service>`, and the wildcard `<namespace>_*` of intentions.
+ *
+ * Intentions match on the name alone. A name is shown with a namespace only if the catalog confirms the namespace,
+ * because a service on a machine may have a name such as `my_db`.
+ */
+import { useMemo } from 'preact/hooks'
+import { useDatacenters } from '../federation/federation.ts'
+import type { ListFilter } from '../parts/search.tsx'
+import { useLiveQueries } from '../server/live.ts'
+import type { ServiceSummary } from '../server/responses.ts'
+
+export const DEFAULT_NAMESPACE = 'default'
+const QUALIFIED = /^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)_(.+)$/s
+/** With more names than this, the UI requests all services, so that the URL stays short. */
+const MAX_NAMES_IN_QUERY = 20
+
+/** Returns the namespace of a namespace wildcard, or undefined for any other name. */
+export function wildcardNamespace(name: string): string | undefined {
+  const [, namespace, rest] = QUALIFIED.exec(name.toLowerCase()) ?? []
+  return rest === '*' ? namespace : undefined
+}
+
+/** Returns the wildcard that matches a service in intentions, as the server determines it. */
+export function wildcardOf(service: string): string {
+  return `${QUALIFIED.exec(service.toLowerCase())?.[1] ?? DEFAULT_NAMESPACE}_*`
+}
+
+/** Returns a service's confirmed namespace, or undefined if its name is not qualified. */
+export type NamespaceLookup = (service: string) => string | undefined
+
+/** Watches the namespaces of these services in all datacenters. Sends no request if no name can be qualified. */
+export function useNamespaces(services: readonly string[]): NamespaceLookup {
+  const datacenters = useDatacenters()
+  const names = [...new Set(services)].filter((name) => name.includes('_') && !name.endsWith('*')).sort()
+  const about = names.length > MAX_NAMES_IN_QUERY ? [] : names.map((name) => ['about', name])
+  const lives = useLiveQueries<readonly ServiceSummary[]>(
+    names.length === 0
+      ? []
+      : datacenters.map((dc) => `/v1/internal/summary/services?${new URLSearchParams([['dc', dc], ...about])}`),
+    { polls: true },
+  )
+  return useMemo(() => {
+    const qualified = lives.flatMap(({ value }) => value ?? []).filter(({ Namespace }) => Namespace)
+    const namespaces = new Map(qualified.map(({ Name, Namespace }) => [Name, Namespace]))
+    return (service) => namespaces.get(service)
+  }, [lives.length, ...lives.map(({ value }) => value)])
+}
+
+/** Returns a service's name without its namespace. */
+export function localName(service: string, namespace: string | undefined): string {
+  return namespace === undefined ? service : service.slice(namespace.length + 1)
+}
+
+/** Returns `<namespace>/<service>`, as the CLI accepts it, or the name itself if it is not qualified. */
+export function serviceLabel(service: string, namespace: string | undefined): string {
+  return namespace === undefined ? service : `${namespace}/${localName(service, namespace)}`
+}
+
+/** The value of the namespace filter that matches everything. No namespace has this name. */
+export const ANY_NAMESPACE = '*'
+
+/** The filter for namespaces; undefined if everything is in the `default` namespace. */
+export function namespaceChoice(namespaces: readonly (string | undefined)[]): ListFilter | undefined {
+  const names = [...new Set(namespaces.map((name) => name ?? DEFAULT_NAMESPACE))].sort()
+  if (names.every((name) => name === DEFAULT_NAMESPACE)) return undefined
+  // The prefix keeps a numeric name from becoming the first key, which is the default option.
+  const options = Object.fromEntries(names.map((name) => [namespaceOption(name), name]))
+  return { name: 'namespace', label: 'Namespace', options: { [ANY_NAMESPACE]: 'any', ...options } }
+}
+
+/** Returns the value of the namespace filter that selects a namespace. */
+export function namespaceOption(namespace = DEFAULT_NAMESPACE): string {
+  return /^\d+$/.test(namespace) ? `_${namespace}` : namespace
+}
