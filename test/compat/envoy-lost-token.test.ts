@@ -77,9 +77,12 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
     envoyLog: () => readFileSync(logFile, 'utf8'),
     deletePod: () => kubernetes.revoke(bearer),
     /** Changes the registration, and waits until Envoy has the change. */
-    async follows() {
+    async follows(DestinationServiceName = registration.Service.Proxy.DestinationServiceName) {
       const LocalServicePort = 41_000 + ++changes
-      const Service = { ...registration.Service, Proxy: { ...registration.Service.Proxy, LocalServicePort } }
+      const Service = {
+        ...registration.Service,
+        Proxy: { ...registration.Service.Proxy, DestinationServiceName, LocalServicePort },
+      }
       await client.expect('PUT', '/v1/catalog/register', { body: { ...registration, Service } })
       await eventually('Envoy has the change', async () => assert.ok((await dump()).includes(`: ${LocalServicePort}`)))
     },
@@ -95,6 +98,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     const pod = await runningPod(context, ENVOY, true)
     pod.start()
     await pod.follows()
+    await pod.follows('shop_renamed')
     assert.equal(pod.kubernetes.reviewed.length, 1, 'a known token needs no login')
     pod.rotate()
     await pod.deleteTokens()
