@@ -27,6 +27,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   idle: () => import('./idle.ts'),
   xds: () => import('./xds.ts'),
   envoy: () => import('./envoy.ts'),
+  transparent: () => import('./transparent.ts'),
   gateway: () => import('./gateway.ts'),
   pods: () => import('./pods.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
