@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { HealthCheck, PreparedQuery, PreparedQueryRequest, Upstream } from '#codec'
 import { preparedQuery } from '#endpoints'
+import { POD_UID_META } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -66,4 +67,14 @@ test('a sidecar routes to the local or remote results of a prepared query, and t
   await dc1.state.write((tx) => tx.putCheck(HealthCheck.of(ignored)))
   await check(dc1, 'api', 'passing')
   await isFound(1, 'dc1')
+
+  await dc1.state.write((tx) => {
+    tx.putService(NODE, { ...tx.services.get(NODE, 'api-sidecar-proxy')!, Meta: { [POD_UID_META]: 'uid' } })
+  })
+  await eventually('the SNI selects the service on a pod', async () => {
+    clock.advance(1_000)
+    const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    assert.equal(proxyConfig.Clusters[0]?.Targets[0]?.SNI, 'api.default.dc1.internal.one.consul')
+  })
 })

@@ -10,8 +10,9 @@ import {
   type Upstream,
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import { PREPARED_QUERY_PREFIX, querySni, serviceSpiffeId, upstreamId } from '../names.ts'
+import { PREPARED_QUERY_PREFIX, querySni, serviceSni, serviceSpiffeId, upstreamId } from '../names.ts'
 import { plainObject } from '../opaque-config.ts'
+import { POD_UID_META } from '../pod-registration.ts'
 import { type BuiltUpstream, limitsOf } from './build-upstream.ts'
 import { instanceEndpoints } from './endpoints.ts'
 import { configNumber, configString, listenerOf, type UpstreamContext } from './upstreams.ts'
@@ -52,7 +53,11 @@ export function buildQueryUpstream(
   // before it receives the cluster with the real ID, and with an empty list of IDs it would accept any identity.
   const service = found?.Service ?? (Pending ? ID : undefined)
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
-  const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }
+  // A pod's sidecar may serve several services, and tells them apart by SNI.
+  const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META] !== undefined)
+  const SNI =
+    found && hasPods ? serviceSni(trustDomain, { service: found.Service, subset: '', datacenter: where }) : Name
+  const target = { Name, TargetID: ID, Datacenter: where, SNI, SpiffeIDs, Gateway: 'none' as const }
   const node = `resolver:${ID}`
   const Resolver = DiscoveryResolver.of({ ConnectTimeout: ConnectTimeoutMs * NS_PER_MS, Default: true, Target: ID })
   const Config = plainObject(config ?? {})
