@@ -13,11 +13,12 @@ import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
 import { promisify } from 'node:util'
 import { IndexedCARoots } from '#codec'
-import type { Envoy } from '../support/envoy.ts'
+import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { HANSE } from '../support/programs.ts'
 import {
+  bed,
   CLIENTS,
   call,
   EXPLICIT_PORT,
@@ -101,6 +102,27 @@ test('an explicit upstream uses appProtocol, and no route has a default timeout'
   for (const { route_config: routes } of ofApi) {
     const { timeout, idle_timeout } = routes.virtual_hosts[0].routes[0].route
     assert.deepEqual([timeout, idle_timeout], ['0s', '0s'], routes.name)
+  }
+})
+
+test('an API gateway and the built-in sidecar call a service whose protocol comes only from appProtocol', async () => {
+  const [http, tcp, builtIn] = [17_001, 17_002, 17_003]
+  const Listeners = Object.entries({ http, tcp }).map(([Protocol, Port]) => ({ Name: Protocol, Protocol, Port }))
+  const Services = [{ Name: 'api' }]
+  const parents = (SectionName: string) => [{ Kind: 'api-gateway', Name: 'edge', SectionName }]
+  await write('api-gateway', 'edge', { Listeners })
+  await write('http-route', 'api', { Parents: parents('http'), Rules: [{ Services }] })
+  await write('tcp-route', 'api', { Parents: parents('tcp'), Services })
+  await put('/v1/agent/service/register', { Kind: 'api-gateway', Name: 'edge', Address: '127.0.0.1', Port: 17_000 })
+  const SidecarService = { Proxy: { Upstreams: [{ DestinationName: 'api', LocalBindPort: builtIn }] }, Port: 17_004 }
+  await put('/v1/agent/service/register', { Name: 'machine', Port: 1, Connect: { SidecarService } })
+  world.dc1.startSidecar('machine')
+  await startEnvoy(bed.programs, { folder: bed.root, datacenter: world.dc1, id: 'edge' })
+  for (const port of [http, tcp, builtIn]) {
+    await eventually(`api responds on port ${port}`, async () => {
+      const [response] = await once(request(`http://127.0.0.1:${port}/`, { agent: false }).end(), 'response')
+      assert.equal(await text(response), 'api-a api')
+    })
   }
 })
 

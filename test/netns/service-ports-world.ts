@@ -171,13 +171,9 @@ export async function call(
 /** Waits until both clients get the expected response from each destination. */
 export async function expectCalls(expected: Readonly<Record<string, string>>): Promise<void> {
   for (const client of CLIENTS) {
-    await eventually(
-      `the calls of the ${client.id} Envoy`,
-      async () => {
-        const calls = Object.keys(expected).map(async (destination) => [destination, await call(client, destination)])
-        assert.deepEqual(Object.fromEntries(await Promise.all(calls)), expected)
-      },
-      { timeoutMs: 20_000 },
-    )
+    await eventually(`the calls of the ${client.id} Envoy`, async () => {
+      const calls = Object.keys(expected).map(async (destination) => [destination, await call(client, destination)])
+      assert.deepEqual(Object.fromEntries(await Promise.all(calls)), expected)
+    })
   }
 }
