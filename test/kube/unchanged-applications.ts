@@ -1,0 +1,111 @@
+/**
+ * Deploys the applications in `unchanged/`, whose manifests know nothing of the mesh, and makes calls from their pods.
+ */
+import { hash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { type Clusters, IMAGE } from './clusters.ts'
+
+const FOLDER = fileURLToPath(new URL('./unchanged/', import.meta.url))
+const read = (name: string): string => readFileSync(FOLDER + name, 'utf8')
+/** Tagged by content, so that the image is built once per machine. */
+const DATABASE_IMAGE = `hanse-test-databases:${hash('sha256', read('Dockerfile')).slice(0, 12)}`
+const PROGRAMS = ['call.ts', 'calls.ts', 'grpc-server.ts', 'load.ts', 'server.ts']
+
+/** Builds the image with Redis, PostgreSQL and etcd, and loads it into the harness's clusters. */
+export function loadDatabaseImage(clusters: Clusters): void {
+  const image = '"$KUBE_HARNESS/image"'
+  const build = `${image} build -t ${DATABASE_IMAGE} -f ${FOLDER}Dockerfile ${FOLDER}`
+  clusters.sh(`set -e; ${image} list | grep -q '${DATABASE_IMAGE.replace(':', '.*')}' || flock ${image} ${build}
+    ${image} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${DATABASE_IMAGE}`)
+}
+
+/** Applies manifests from `unchanged/`. */
+export function apply(clusters: Clusters, kubectl: string, ...files: readonly string[]): void {
+  const text = files
+    .map(read)
+    .join('---\n')
+    .replaceAll('NODE_IMAGE', IMAGE)
+    .replaceAll('DATABASE_IMAGE', DATABASE_IMAGE)
+  clusters.write('manifests.yaml', text)
+  clusters.sh(`${kubectl} apply --filename manifests.yaml`)
+}
+
+/** One namespace of one cluster. */
+export class Namespace {
+  /** The kubectl command for this namespace. */
+  readonly kubectl: string
+  readonly #clusters: Clusters
+
+  /** Creates the namespace with the test programs, and labels it for injection. */
+  constructor(clusters: Clusters, context: string, name: string, { isInMesh = true } = {}) {
+    this.#clusters = clusters
+    this.kubectl = `kubectl --context ${context} --namespace ${name}`
+    this.sh(`create namespace ${name}`)
+    this.sh(`create configmap programs ${PROGRAMS.map((file) => `--from-file=${FOLDER}${file}`).join(' ')}`)
+    if (isInMesh) this.sh(`label namespace ${name} consul.hashicorp.com/connect-inject=true`)
+  }
+
+  /** Runs kubectl, and returns its output. */
+  sh(command: string): string {
+    return this.#clusters.sh(`${this.kubectl} ${command}`)
+  }
+
+  apply(...files: readonly string[]): void {
+    apply(this.#clusters, this.kubectl, ...files)
+  }
+
+  /** Returns a script that waits until these workloads are ready. */
+  rollouts(workloads: readonly string[]): string {
+    return workloads.map((each) => `${this.kubectl} rollout status ${each} --timeout=400s`).join(' && ')
+  }
+
+  /** Returns the command that runs a program in a pod's main container. */
+  exec(pod: string, program: string): string {
+    return `${this.kubectl} exec --stdin ${pod} --container main -- ${program}`
+  }
+
+  /** Calls URLs from a pod, until every result equals or matches the expected one. */
+  async expectCalls(pod: string, expected: Readonly<Record<string, string | RegExp>>): Promise<void> {
+    const wanted = Object.values(expected)
+    const matches = (result: string, index: number) =>
+      typeof wanted[index] === 'string' ? result === wanted[index] : wanted[index]?.test(result)
+    const command = this.exec(pod, `node /app/call.ts ${Object.keys(expected).join(' ')}`)
+    await this.#clusters.until(`calls to ${Object.keys(expected).join(', ')}`, command, (text) =>
+      JSON.parse(text).every(matches),
+    )
+  }
+}
+
+/** A pod that calls some URLs repeatedly. */
+export interface Load {
+  readonly from: Namespace
+  readonly pod: string
+  readonly urls: readonly string[]
+}
+
+/**
+ * Runs a script under load.
+ *
+ * @returns the distinct results for each URL, and the time of each failure
+ */
+export function resultsDuring(
+  clusters: Clusters,
+  loads: readonly Load[],
+  script: string,
+): { readonly results: Readonly<Record<string, readonly string[]>>; readonly failures: string } {
+  const start = loads.map(
+    ({ from, pod, urls }, index) =>
+      `: > load-${index}; until [ -e stop ]; do sleep 0.2; done |
+         ${from.exec(pod, `node /app/load.ts ${urls.join(' ')}`)} > load-${index} 2> failures-${index} &
+       until grep -q started load-${index}; do kill -0 $! || { touch stop; cat failures-${index} >&2; exit 1; }; sleep 0.1; done`,
+  )
+  clusters.sh(`rm -f stop load-* failures-*\n${start.join('\n')}
+    (${script}) > script.log 2>&1; code=$?
+    touch stop; wait; [ $code = 0 ] || { tail -n 40 script.log >&2; exit $code; }`)
+  const counts = loads.flatMap((_, index) => Object.entries<object>(JSON.parse(clusters.sh(`tail -n 1 load-${index}`))))
+  return {
+    results: Object.fromEntries(counts.map(([url, each]) => [url, Object.keys(each).sort()])),
+    failures: clusters.sh('head -n 30 failures-*'),
+  }
+}
