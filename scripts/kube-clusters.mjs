@@ -27,6 +27,7 @@ const OF_THE_HARNESS = [
   'test/kube/login.test.ts',
   'test/kube/coredns.test.ts',
   'test/kube/unchanged.test.ts',
+  'test/kube/migration.test.ts',
 ]
 
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */

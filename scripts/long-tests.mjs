@@ -6,7 +6,7 @@
  */
 
 export const LONG_TESTS = [
-  ...['changes', 'document', 'growth', 'mistakes', 'neighbours', 'protocols', 'variations'].map(
+  ...['changes', 'document', 'growth', 'migration', 'mistakes', 'neighbours', 'protocols', 'variations'].map(
     (name) => `test/kube/${name}.test.ts`,
   ),
 ]

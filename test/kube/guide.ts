@@ -17,7 +17,7 @@ export interface Guide {
 
 export function readGuide(...paths: readonly string[]): Guide {
   const text = paths.map((path) => readFileSync(path, 'utf8')).join('\n')
-  const blocks = [...text.matchAll(/^```(\w[\w-]*)\n([\s\S]*?)^```$/gm)]
+  const blocks = [...text.matchAll(/^ *```(\w[\w-]*)\n([\s\S]*?)^ *```$/gm)]
   const files = blocks.flatMap(([, language, body = '']) => (language === 'yaml' ? [body] : []))
   const commands = blocks.flatMap(([, language, body = '']) => {
     if (language === 'shell-session') return commandsOf(body)
@@ -26,12 +26,9 @@ export function readGuide(...paths: readonly string[]): Guide {
   return { files, commands }
 }
 
-/** In a block without output, each line is a command. */
+/** In a block without output, each line is a command, and so is each `for` loop. */
 const linesOf = (body: string): readonly GuideCommand[] =>
-  body
-    .trimEnd()
-    .split('\n')
-    .map((command) => ({ command, output: [] }))
+  [...body.matchAll(/^ *(for [\s\S]*?\bdone$|\S.*)/gm)].map(([, command = '']) => ({ command, output: [] }))
 
 function commandsOf(body: string): readonly GuideCommand[] {
   return body

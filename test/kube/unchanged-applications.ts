@@ -20,16 +20,24 @@ export function loadDatabaseImage(clusters: Clusters): void {
     ${image} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${DATABASE_IMAGE}`)
 }
 
-/** Applies manifests from `unchanged/`. */
-export function apply(clusters: Clusters, kubectl: string, ...files: readonly string[]): void {
-  const text = files
-    .map(read)
-    .join('---\n')
-    .replaceAll('NODE_IMAGE', IMAGE)
-    .replaceAll('DATABASE_IMAGE', DATABASE_IMAGE)
-  clusters.write('manifests.yaml', text)
+/** Applies manifests, after replacing their placeholders. */
+function applyText(
+  clusters: Clusters,
+  kubectl: string,
+  text: string,
+  values: Readonly<Record<string, string>> = {},
+): void {
+  const all: Readonly<Record<string, string>> = { NODE_IMAGE: IMAGE, DATABASE_IMAGE, ...values }
+  clusters.write(
+    'manifests.yaml',
+    text.replace(/\b[A-Z_]+\b/g, (word) => all[word] ?? word),
+  )
   clusters.sh(`${kubectl} apply --filename manifests.yaml`)
 }
+
+/** Applies a file from `unchanged/` whose objects name their namespaces. */
+export const apply = (clusters: Clusters, context: string, file: string): void =>
+  applyText(clusters, `kubectl --context ${context}`, read(file))
 
 /** One namespace of one cluster. */
 export class Namespace {
@@ -52,7 +60,17 @@ export class Namespace {
   }
 
   apply(...files: readonly string[]): void {
-    apply(this.#clusters, this.kubectl, ...files)
+    applyText(this.#clusters, this.kubectl, files.map(read).join('---\n'))
+  }
+
+  applyTemplate(file: string, values: Readonly<Record<string, string>>): void {
+    applyText(this.#clusters, this.kubectl, read(file), values)
+  }
+
+  /** Applies a custom resource. */
+  configure(kind: string, name: string, spec: object): void {
+    this.#clusters.write('entry.json', { apiVersion: 'consul.hashicorp.com/v1alpha1', kind, metadata: { name }, spec })
+    this.sh('apply --filename entry.json')
   }
 
   /** Returns a script that waits until these workloads are ready. */

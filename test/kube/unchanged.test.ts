@@ -33,7 +33,7 @@ before(() => {
   teamB = new Namespace(clusters, 'dc1', 'team-b')
   shop = new Namespace(clusters, 'dc1', 'shop')
   remote = new Namespace(clusters, 'dc2', 'team-a')
-  apply(clusters, 'kubectl --context dc1', 'intentions.yaml')
+  apply(clusters, 'dc1', 'intentions.yaml')
   teamA.apply('api-service.yaml', 'team.yaml')
   teamB.apply('api-service.yaml', 'team.yaml')
   remote.apply('client.yaml', 'redis-replica.yaml')
@@ -122,8 +122,8 @@ test('a client outside the mesh reads the metrics, and reaches a service only in
     [`http://${target}/other`]: FAILED,
     'http://api.team-a': FAILED,
   })
-  configure('consul', 'Mesh', 'mesh', { allowEnablingPermissiveMutualTLS: true })
-  configure('team-a', 'ServiceDefaults', 'api', { mutualTLSMode: 'permissive' })
+  apply(clusters, 'dc1', 'permissive.yaml')
+  teamA.configure('ServiceDefaults', 'api', { mutualTLSMode: 'permissive' })
   await outside.expectCalls(CLIENT, {
     'http://api.team-a': 'team-a:8080',
     'http://api.team-a:9090': 'team-a:9090',
@@ -132,16 +132,6 @@ test('a client outside the mesh reads the metrics, and reaches a service only in
   teamA.sh('delete servicedefaults api')
   await outside.expectCalls(CLIENT, { 'http://api.team-a': FAILED })
 })
-
-function configure(namespace: string, kind: string, name: string, spec: object): void {
-  clusters.write('entry.json', {
-    apiVersion: 'consul.hashicorp.com/v1alpha1',
-    kind,
-    metadata: { name, namespace },
-    spec,
-  })
-  clusters.sh('kubectl --context dc1 apply --filename entry.json')
-}
 
 test('a pod whose ACL token was deleted logs in again', async () => {
   const dc1 = new Installation(clusters, 'dc1')
@@ -153,7 +143,7 @@ test('a pod whose ACL token was deleted logs in again', async () => {
   for (const { AccessorID } of ofApi) clusters.sh(dc1.consulAsManager(`acl token delete -accessor-id ${AccessorID}`))
   // Only an Envoy that is logged in learns of a new Service.
   teamB.sh('expose deployment api --name api-admin --port 80 --target-port 9090')
-  configure('team-b', 'ServiceIntentions', 'api-admin', {
+  teamB.configure('ServiceIntentions', 'api-admin', {
     destination: { name: 'api-admin' },
     sources: [{ name: 'api', action: 'allow' }],
   })
@@ -162,7 +152,7 @@ test('a pod whose ACL token was deleted logs in again', async () => {
 
 test('a Service without pods fails over to the other cluster on each of its ports', async () => {
   remote.apply('api-service.yaml')
-  configure('team-a', 'ServiceResolver', 'api', { failover: { '*': { datacenters: ['dc1'] } } })
+  teamA.configure('ServiceResolver', 'api', { failover: { '*': { datacenters: ['dc1'] } } })
   await remote.expectCalls(CLIENT, { 'http://api': 'team-a:8080', 'http://api:9090': 'team-a:9090' })
 })
 
