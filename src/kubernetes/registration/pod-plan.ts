@@ -257,7 +257,8 @@ function serviceInstance(selection: Selection, planning: Planning, mainTarget: n
     ...{ name: qualifiedName(namespace, name), shortName: name, index: 0, isAdditional: true, service, isCalled: true },
     port: routes.find(({ isMain }) => isMain)?.target ?? mainTarget,
     problem: hasPort ? readinessProblem(pod, selection) : `has no port that the Service "${name}" targets`,
-    host: pod.spec.subdomain === name ? (pod.spec.hostname ?? '') : '',
+    // Like its IP, the pod's host name works with each of its services, so that an intention for any of them suffices.
+    host: selecting.some((each) => each.service.metadata.name === pod.spec.subdomain) ? (pod.spec.hostname ?? '') : '',
     memberships: [{ service, isFlat: false, isOwn: true, routes, isDialedDirectly }],
   }
 }
