@@ -2,7 +2,7 @@
  * Makes Envoy send its pod's current ServiceAccount token with each xDS stream, so that the server can log the pod in
  * again if the ACL token in the bootstrap is lost (login-renewal.ts).
  *
- * The kubelet replaces the token file before the token expires, so Envoy reads it anew for each stream. The token is
+ * The kubelet replaces the token file before the token expires, so Envoy reads it again for each stream. The token is
  * never part of Envoy's configuration, and so is not in config dumps.
  */
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, LOGIN_METHOD_METADATA_KEY } from '../login-metadata.ts'
