@@ -82,6 +82,16 @@ test('initial responses follow the subscriptions, and resources that reference c
   assert.deepEqual(said(stream.next()), ['routes +r:1'])
 })
 
+test('a starting Envoy gets all its listeners in one response, even if a cluster never warms', () => {
+  const stream = new DeltaStream()
+  stream.update(resources({ clusters: ['api'], endpoints: ['api'], listeners: ['!in', 'out@api'] }))
+  for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
+  assert.deepEqual(said(stream.next()), ['clusters +api:1'])
+  assert.deepEqual(said(stream.next(CDS_ACK_WAIT_MS)), [])
+  assert.equal(stream.wakeMs, WARMING_TIMEOUT_MS)
+  assert.deepEqual(said(stream.next(WARMING_TIMEOUT_MS)), ['listeners +in:1 +out:1'])
+})
+
 test('a resource is removed after all resources that referenced it', () => {
   const stream = new DeltaStream()
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))

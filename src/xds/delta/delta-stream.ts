@@ -261,6 +261,8 @@ export class DeltaStream {
     const gone = [...known.keys()].filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
+    // A starting Envoy reports ready after its first LDS response, and the application may then dial any listener.
+    if (!subscription.hasResponded && known.size === 0) return { ready: [], removed: [] }
     // A new listener may take over the address of a removed listener, so both must be in the same response.
     return {
       ready: ready.filter(({ name, enforces }) => enforces || known.has(name)),
