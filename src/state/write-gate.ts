@@ -10,10 +10,13 @@ export class WriteGate {
   readonly #held = new Set<string>()
   readonly #queues = new Map<string, (() => void)[]>()
 
-  /** Returns the first key that another writer holds or is waiting for. */
+  /**
+   * Returns the first key that another writer holds or is waiting for. A writer that has waited yields only to holders.
+   * Otherwise, writers that need two free keys could move between the two queues for ever, and block the event loop.
+   */
   blockedBy(keys: Iterable<string>, waitedKey?: string): string | undefined {
     for (const key of keys) {
-      if (this.#held.has(key) || (key !== waitedKey && this.#queues.has(key))) return key
+      if (this.#held.has(key) || (waitedKey === undefined && this.#queues.has(key))) return key
     }
     return undefined
   }
