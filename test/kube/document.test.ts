@@ -1,6 +1,6 @@
 /**
- * Runs every command and file of docs/kubernetes.md and docs/kubernetes/ on two real clusters. The last test fails if a page has a
- * command or file that no test used.
+ * Runs every command and file of docs/kubernetes.md and docs/kubernetes/ on two real clusters. The last test fails if
+ * a page has a command or file that no test used. migration.test.ts runs the commands of namespaces.md.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -26,7 +26,9 @@ let unused: Set<string>
 
 before(() => {
   const pages = readdirSync(pathOf('docs/kubernetes')).map((name) => `docs/kubernetes/${name}`)
-  document = readGuide(...['docs/kubernetes.md', ...pages].map(pathOf))
+  const paths = ['docs/kubernetes.md', ...pages].map(pathOf)
+  const { commands } = readGuide(...paths.filter((path) => !path.endsWith('/namespaces.md')))
+  document = { commands, files: readGuide(...paths).files }
   unused = new Set([...document.commands.map(({ command }) => command), ...document.files])
   clusters = new Clusters()
   dc1 = new Installation(clusters, 'dc1')
@@ -56,8 +58,8 @@ function write(name: string, line: RegExp, change: (text: string) => string = (t
 
 /** Later examples replace the ServiceIntentions of `api`, and must not drop the quick start's caller. */
 async function assertFrontendCallsApi(): Promise<void> {
-  const read = dc1.consulAsManager('config read -kind service-intentions -name api')
-  assert.match(clusters.sh(read), /"Name": "frontend"/)
+  const read = dc1.consulAsManager('config read -kind service-intentions -name shop_api')
+  assert.match(clusters.sh(read), /"Name": "shop_frontend"/)
   const call = command('kubectl exec deployment/frontend')
   await clusters.until('frontend calls api', call, (text) => text === 'hello from dc2\n')
 }
@@ -93,8 +95,9 @@ test('two clusters are federated by one command, which resumes after an interrup
 })
 
 test('a pod calls a service of the other cluster by its name, until an intention stops it', async (t) => {
-  write('api.yaml', /^ {2}name: api\n---/m)
-  write('frontend.yaml', /^ {2}name: frontend\n---/m)
+  clusters.sh(`set -e\n${command('for dc in dc1 dc2; do\n  kubectl create namespace shop')}`)
+  write('api.yaml', /^kind: Deployment\nmetadata:\n {2}name: api$/m)
+  write('frontend.yaml', /^kind: Deployment\nmetadata:\n {2}name: frontend$/m)
   write('intentions.yaml', /^kind: ServiceIntentions$/m)
   clusters.sh(command('kubectl apply --context dc2 --filename api.yaml'))
   clusters.sh(command('kubectl apply --context dc1 --filename frontend.yaml'))
@@ -197,6 +200,22 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   await clusters.until('all servers are alive', members, alive)
 })
 
+test('the API server accepts the examples of intentions across namespaces and of permissive mode', async () => {
+  write('across-namespaces.yaml', /namespace: monitoring/)
+  write('permissive.yaml', /^ {2}mutualTLSMode: permissive$/m)
+  // Applying them would replace the intentions of `api` and the Mesh resource that the next tests use.
+  const files = '--filename across-namespaces.yaml --filename permissive.yaml'
+  await clusters.until('the webhook accepts them', `kubectl apply --context dc1 --dry-run=server ${files}`)
+})
+
+test('the chart renders the values for managed clusters', () => {
+  const rendered = (values: string) => clusters.sh(`helm template consul ./charts/hanse --values ${values}`)
+  write('openshift.yaml', /^ {2}openshift:$/m)
+  assert.match(rendered('openshift.yaml'), /securitycontextconstraints/)
+  write('gke.yaml', /^ {2}webhookPort: 10250$/m)
+  assert.match(rendered('gke.yaml'), /containerPort: 10250/)
+})
+
 test('ingress and terminating gateways carry traffic into and out of the mesh', async (t) => {
   write('gateways.yaml', /^terminatingGateways:$/m)
   write('ingress.yaml', /^kind: IngressGateway$/m)
@@ -215,18 +234,18 @@ test('ingress and terminating gateways carry traffic into and out of the mesh', 
       command('curl http://$(kubectl get service'),
       (text) => text === 'hello from dc2\n',
     )
-    const call = `kubectl exec deployment/frontend --context dc1 --container frontend -- timeout 5 wget -qO- http://${outside}`
+    const call = `kubectl exec deployment/frontend --context dc1 --namespace shop --container frontend -- timeout 5 wget -qO- http://${outside}`
     await clusters.until('a call gets out', call, (text) => text === 'outside in dc1')
   })
   await assertFrontendCallsApi()
 })
 
 test('a Gateway and an HTTPRoute expose a service', async (t) => {
-  write('shop.yaml', /^kind: HTTPRoute$/m)
+  write('edge.yaml', /^kind: HTTPRoute$/m)
   installGatewayApi(clusters, 'dc1')
   await timed(t, 'a Gateway answers', async () => {
     clusters.sh(command('helm upgrade --reuse-values --set'))
-    clusters.sh(command('kubectl apply --context dc1 --filename shop.yaml'))
+    clusters.sh(command('kubectl apply --context dc1 --filename edge.yaml'))
     const answered = (text: string) => text === 'hello from dc2\n'
     await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), answered)
   })
