@@ -42,7 +42,8 @@ export class RecordCatalog {
    * @throws the servers' errors
    */
   async read(client: HttpClient): Promise<readonly string[]> {
-    const records = await client.find(RECORDS)
+    const response = await client.getAllowingNotFound(RECORDS.path)
+    const records = response.status === 404 ? undefined : client.decode(RECORDS, response)
     const before = this.#stored ?? new Map<string, readonly KubernetesService[]>()
     const now = records && Map.groupBy(records, ({ Namespace, Name }) => `${Namespace}/${Name}`)
     this.#stored = now
