@@ -127,7 +127,10 @@ export class Table<T extends object> {
   readonly #lastChange: NonNullable<TableOptions<T>['lastChange']>
   readonly #rows = new Map<string, Row<T>>()
   readonly #sorted = new SortedRows<Row<T>>()
-  /** Tentative changes that have not been applied to the lists yet, if any. A key without a row is a deletion. */
+  /**
+   * Uncommitted changes that are not yet in the sorted rows or the secondary indexes; flushTentative() applies them.
+   * A key that maps to undefined is a deletion.
+   */
   #tentative: Map<string, Row<T> | undefined> | undefined
   readonly #indexes: readonly Index<T>[]
   readonly #lists = new Map<string, List<T>>()

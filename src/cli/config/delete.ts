@@ -6,7 +6,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { entryStringField, readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
-import { CAS_FLAGS, casOf, ENTRY_FLAGS, type EntryName, entryNameOf, entryPath, nameInFile } from './entry-name.ts'
+import { CAS_FLAGS, casOf, ENTRY_FLAGS, type EntryName, entryNameOf, entryPath, nameOrDefault } from './entry-name.ts'
 
 /** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
 async function entryOf(context: CommandContext): Promise<EntryName> {
@@ -20,7 +20,7 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
   }
   const entry = await readEntryText(file, 'Failed to decode config entry input', context)
   const kind = entryStringField(entry, 'Kind')
-  const name = nameInFile(kind, entryStringField(entry, 'Name'))
+  const name = nameOrDefault(kind, entryStringField(entry, 'Name'))
   if (kind !== '' && name !== '') return { kind, name }
   throw cliError('ARGUMENTS', {
     message: `Cannot delete the config entry in "${file}": the file must specify a kind and a name`,

@@ -62,8 +62,8 @@ export function casOf(flags: Flags): { readonly cas: number | undefined } {
   return { cas: given ? index : undefined }
 }
 
-/** Returns the name of an entry read from a file. A singleton kind may omit its name. */
-export function nameInFile(kind: string, name: string): string {
+/** Returns an entry's name. A singleton kind, such as `mesh`, may omit the name and then gets its fixed one. */
+export function nameOrDefault(kind: string, name: string): string {
   return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }
 

@@ -8,7 +8,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { NAMESPACE_FLAG, nameInNamespace, namespaceOf } from '../namespaces.ts'
-import { KIND_FLAG, kindOf, nameInFile } from './entry-name.ts'
+import { KIND_FLAG, kindOf, nameOrDefault } from './entry-name.ts'
 
 const Entries = listOf(struct('ConfigEntry', { Kind: string, Name: string }))
 
@@ -29,7 +29,7 @@ export const command: Command = {
       const path = `/v1/config/${segment(kind)}`
       const entries = await agent.get(doing, { path, kind: Entries }, { filter: flags.string('filter') })
       for (const { Name } of entries) {
-        const name = nameInNamespace(namespace, nameInFile(kind, Name))
+        const name = nameInNamespace(namespace, nameOrDefault(kind, Name))
         if (name !== undefined) print(name)
       }
       return 0

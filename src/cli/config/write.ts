@@ -5,7 +5,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { entryStringField, readEntryText } from '../entry-text.ts'
-import { CAS_FLAGS, casOf, nameInFile } from './entry-name.ts'
+import { CAS_FLAGS, casOf, nameOrDefault } from './entry-name.ts'
 
 export const command: Command = {
   name: 'config write',
@@ -19,7 +19,7 @@ written in the primary datacenter and replicated from there.`,
     const query = casOf(flags)
     const entry = await readEntryText(args[0] ?? '', 'Failed to decode config entry input', context)
     const kind = entryStringField(entry, 'Kind')
-    const label = `${kind}/${nameInFile(kind, entryStringField(entry, 'Name'))}`
+    const label = `${kind}/${nameOrDefault(kind, entryStringField(entry, 'Name'))}`
     return withAgent(context, async (agent) => {
       const doing = `Error writing config entry ${label}`
       const { body } = await agent.send(doing, 'PUT', '/v1/config', { query, body: entry })

@@ -19,12 +19,13 @@ export const command: Command = {
 because the primary may have lost data. To continue with the old data, restore the primary from a snapshot; no further step is
 needed. To continue with the new primary, run this command in the secondary with the cluster ID shown by \`hanse federation status\`.
 The new primary's policies, roles, global tokens, config entries and certificates then replace the secondary's, and objects that
-the primary lacks are deleted. Local tokens are kept, except those that would gain permissions because a deny rule was deleted.
+the primary lacks are deleted. Local tokens are kept. However, if a deleted policy denied a local token something, that token is
+deleted too, so that it does not gain access.
 
 A standalone datacenter or former primary that becomes a secondary also waits for this command before replicating. With -keep, the
 objects created in this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The
-permissions that these objects grant remain limited to this datacenter. This datacenter's management tokens are not migrated, so use
-the primary's management tokens afterwards.
+migrated policies, roles and tokens grant permissions only in this datacenter. This datacenter's management tokens are not migrated,
+so use the primary's management tokens afterwards.
 
 With ACLs enabled, use a token with operator:write that this datacenter can resolve locally. Tokens known only to the primary are
 not accepted until this command has run. Alternatively, use the recovery token of the server that you call. That server stores the

@@ -148,8 +148,9 @@ export async function migrateLocalDataToPrimary(
     if (!there.isSame) conflicts.push(`role "${role.Name}"`)
     links.roles.set(role.ID, there.id)
   }
-  // A binding rule may name a policy or role that does not exist locally. Logins get nothing from that rule now, but
-  // after the migration they would get the primary's policy or role of that name.
+  // Report a conflict for each of the primary's policies and roles that a local binding rule would newly match. Such a
+  // rule grants nothing today, because this datacenter has no object with that name. After replication, the rule would
+  // give its logins the permissions of the primary's object.
   const copied = new Set([...links.policies.values(), ...links.roles.values()])
   const isGained = (type: BindType, { ID, Name }: NamedAclObject, here: NamedAclObject | undefined) =>
     here === undefined && !copied.has(ID) && isBound(type, Name)

@@ -248,7 +248,7 @@ export class ApiGateways {
    * Writes the planned config entries and deletes obsolete ones. An entry that the servers reject does not stop the
    * others.
    *
-   * @throws ENTRY_TAKEN; the first failure
+   * @throws the first error, after trying all entries; ENTRY_TAKEN if an entry has another owner
    */
   async write(client: HttpClient): Promise<void> {
     const { datacenter, primaryDatacenter } = this.#settings

@@ -1,6 +1,7 @@
 /**
  * A map from keys to sets, for the indexes of pod registration.
  */
+
 const EMPTY: ReadonlySet<never> = new Set()
 
 export class SetMap<T> {
