@@ -93,6 +93,15 @@ export interface Pod extends KubeObject {
       readonly status: string
       readonly lastTransitionTime?: string
     }[]
+    readonly initContainerStatuses?: readonly {
+      readonly name: string
+      readonly started?: boolean
+      readonly state?: {
+        readonly waiting?: { readonly reason?: string; readonly message?: string }
+        readonly terminated?: { readonly exitCode?: number }
+      }
+      readonly lastState?: { readonly terminated?: { readonly exitCode?: number } }
+    }[]
     readonly containerStatuses?: readonly {
       readonly state?: {
         readonly waiting?: { readonly reason?: string; readonly message?: string }

@@ -1,99 +1,162 @@
 /**
- * Checks application and gateway pods: each Envoy must be connected to a Hanse server, accept its xDS configuration and
- * run the same image as new pods.
+ * Checks application and gateway pods: each must have started, and its Envoy must be connected to a Hanse server, accept
+ * its xDS configuration and run the same image as new pods.
  *
  * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written after it
  * was disconnected.
  */
 import { ProxiesReply, type ProxyStatus } from '#codec'
-import type { KubeObject } from '../api/kube-api.ts'
-import type { Pod } from '../api/resources.ts'
+import { DEFAULT_NAMESPACE } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
+import { kubernetesError } from '../errors.ts'
 import { annotationWarnings } from '../injection/annotation-warnings.ts'
-import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
-import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import type { Container } from '../injection/pods.ts'
+import type { ClusterModel } from '../registration/cluster-model.ts'
+import { keyOf, type MeshPod } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
+import {
+  ALL_NAMESPACES,
+  injectedPods,
+  isActive,
+  isNamespacedPod,
+  listObjects,
+  modelOf,
+  proxiesOf,
+} from './mesh-pods.ts'
 import { execInServer, type ServerExecTarget } from './server-exec.ts'
+import { RESTART_HINT, uninjectedPods } from './uninjected-pods.ts'
+import { explanationOf, podWarningEvents, rejectionOf, waitingReason, waitsForMesh } from './waiting-pods.ts'
 
-/** Grace period for a new pod's Envoy to receive its first configuration. */
+/** Grace period for a new pod to start, and for its Envoy to receive its first configuration. */
 const STARTUP_GRACE_MS = 60_000
-const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
-
-interface MeshPod extends Pod {
-  readonly spec?: NonNullable<Pod['spec']> & {
-    readonly initContainers?: readonly Container[]
-    readonly containers?: readonly Container[]
-  }
-}
-
+/** Each log costs a kubectl call, and many waiting pods usually share one cause. */
+const MAX_LOGS = 8
 const GATEWAY_SELECTOR = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
 
+const NO_PODS: readonly MeshPod[] = []
+
+const nameOf = (pod: MeshPod): string => `pod ${keyOf(pod)}`
+const isYoung = ({ metadata }: MeshPod, nowMs: number): boolean =>
+  nowMs - Date.parse(metadata.creationTimestamp ?? '') < STARTUP_GRACE_MS
+
 /**
- * Checks three groups of pods: all injected pods in the cluster, pods that should have been injected but were not, and
- * the Helm release's gateway pods.
+ * Checks three groups of pods: the Helm release's injected pods, pods that should have been injected but were not, and
+ * the release's gateway pods.
  */
 export async function podChecks(
   target: ServerExecTarget,
   tools: ClusterTools,
   nowMs: number,
 ): Promise<readonly Finding[]> {
+  const { settings } = target
+  const isInjecting = settings.injection.enabled
+  // Read the pods before the proxies. A pod that starts in between would otherwise seem to have no Envoy.
+  const [injected, gateways, uninjected] = await Promise.all([
+    isInjecting ? injectedPods(settings, tools) : NO_PODS,
+    listObjects<MeshPod>(tools, 'pods', '--selector', `${GATEWAY_SELECTOR},release=${settings.release}`),
+    isInjecting ? uninjectedPods(settings, tools) : [],
+  ])
   const result = await execInServer('hanse connect status -format json', target, tools)
   if (typeof result !== 'string') return [result]
   const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
-  const podsOf = async (...args: readonly string[]) =>
-    (await tools.get<{ readonly items: readonly MeshPod[] }>(['pods', ...args]))?.items ?? []
-  const isInjecting = target.settings.injection.enabled
-  const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS_SELECTOR) : []
-  const gateways = await podsOf('--selector', `${GATEWAY_SELECTOR},release=${target.settings.release}`)
   // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
   // gateways have an init container.
-  const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]
-  const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
-  const wrong = [
-    ...(isInjecting ? await uninjectedPods(target.settings, tools) : []),
-    // If a server did not respond, a pod with no known connection may be connected to that server.
-    ...running.flatMap((pod) =>
-      findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, target, nowMs),
-    ),
-  ]
+  const pods = [...injected, ...gateways.filter((pod) => pod.spec.initContainers !== undefined && isActive(pod))]
+  const running = pods.filter(({ status }) => status?.phase === 'Running')
   const silent = (Silent ?? []).map(
     ({ Node, Reason }): Finding => ({ level: 'problem', what: `server ${Node}`, text: Reason }),
   )
-  const all: Finding = {
-    level: 'ok',
-    what: 'pods in the mesh',
-    text: `all ${running.length} are connected to a server`,
-  }
-  return wrong.length + silent.length > 0 ? [...silent, ...wrong] : [all]
+  const connected = new Map(running.map((pod) => [pod, proxiesOf(pod, running, Proxies ?? [])]))
+  const isConnected = (pod: MeshPod) => (connected.get(pod) ?? []).length > 0
+  const registration = await registrationFindings(injected, isConnected, settings, tools, nowMs)
+  const explained = new Set(registration.flatMap(({ level, what }) => (level === 'problem' ? [what] : [])))
+  const findings = [
+    ...silent,
+    ...uninjected,
+    ...registration,
+    ...flatPodFindings(
+      running.filter((pod) => injected.includes(pod) && !explained.has(nameOf(pod))),
+      settings,
+    ),
+    ...running
+      .filter((pod) => !explained.has(nameOf(pod)))
+      .flatMap((pod) => {
+        // If a server did not respond, a pod with no known connection may be connected to that server.
+        const mayBeAbsent = silent.length > 0 || isYoung(pod, nowMs)
+        return envoyFindings(pod, connected.get(pod) ?? [], mayBeAbsent, settings)
+      }),
+  ]
+  if (findings.some(({ level }) => level === 'problem')) return findings
+  return [
+    { level: 'ok', what: 'pods in the mesh', text: `all ${running.length} are connected to a server` },
+    ...findings,
+  ]
 }
 
-/**
- * Returns a pod's proxies, which are the proxies whose IDs start with the pod's name. One pod's name can be a prefix of
- * another's (`web` and `web-2`), so proxies that belong to a pod with such a longer name are excluded.
- */
-function proxiesOf(
-  { metadata: { name, namespace }, spec }: MeshPod,
+/** Reports the pods that the controller rejects or that are stuck, and the problems of names and Services. */
+async function registrationFindings(
   pods: readonly MeshPod[],
-  proxies: readonly ProxyStatus[],
-): readonly ProxyStatus[] {
-  const longer = pods.flatMap(({ metadata }) => (metadata.name.startsWith(`${name}-`) ? [metadata.name] : []))
-  const isOf = (id: string, pod: string) => id === pod || id.startsWith(`${pod}-`) || id.startsWith(`${pod}.`)
-  return proxies.filter(
-    ({ ID, Node }) =>
-      Node === `${spec?.nodeName}-virtual` &&
-      (ID === name || ID.startsWith(`${name}-`) || ID.startsWith(`${name}.${namespace}.`)) &&
-      !longer.some((other) => isOf(ID, other)),
-  )
+  isConnected: (pod: MeshPod) => boolean,
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  nowMs: number,
+): Promise<readonly Finding[]> {
+  if (pods.length === 0) return []
+  const [model, events] = await Promise.all([modelOf(pods, settings, tools), podWarningEvents(tools, ALL_NAMESPACES)])
+  let logs = 0
+  const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
+    const what = nameOf(pod)
+    const plan = model.planOf(pod.metadata.uid ?? '')
+    // An Event outlives its problem if the controller is replaced in between.
+    const rejection = rejectionOf(pod, plan, isConnected(pod) ? [] : events)
+    if (waitsForMesh(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
+      const reason = rejection ?? (await waitingReason(pod, events, tools, logs++ < MAX_LOGS))
+      const since = pod.metadata.creationTimestamp ?? ''
+      return [{ level: 'problem', what, ...reason, text: `stuck in Init: ${reason.text}`, since }]
+    }
+    if (rejection !== undefined) return [{ level: 'problem', what, ...rejection }]
+    return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...explanationOf(plan.warning) }]
+  })
+  return [...(await Promise.all(ofPods)).flat(), ...serviceFindings(model)]
 }
 
-function findingsOf(
+/** A shared name is only a warning, because one service may span namespaces on purpose. */
+function serviceFindings(model: ClusterModel): readonly Finding[] {
+  const clashes = [...model.namespaces.keys()].sort().flatMap((name): readonly Finding[] => {
+    const namespaces = [...(model.namespaces.get(name) ?? [])].sort()
+    if (namespaces.length < 2) return []
+    const text = `the name "${name}" is used in the namespaces ${namespaces.join(', ')}, whose pods share one certificate, intentions, config entries and .consul names`
+    const { hint = '' } = kubernetesError('SERVICE_NAME_CLASH', { name, namespaces: '' })
+    return [{ level: 'warning', what: `service ${name}`, text, hint }]
+  })
+  const others = [...model.services.keys()].flatMap((key): readonly Finding[] => {
+    const { problem } = model.outcomeOf(key)
+    if (problem === undefined || kubernetesError.is(problem, 'SERVICE_NAME_CLASH')) return []
+    return [{ level: 'warning', what: `Service ${key}`, ...explanationOf(problem) }]
+  })
+  return [...clashes, ...others]
+}
+
+/** During a migration, migrationFindings() reports the flat pods. */
+function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSettings): readonly Finding[] {
+  if (!injection.qualifiedNames || injection.nameMigration !== '') return []
+  return pods
+    .filter((pod) => !isNamespacedPod(pod))
+    .map((pod) => {
+      const isDefault = pod.metadata.namespace === DEFAULT_NAMESPACE
+      const effect = isDefault
+        ? 'it has only one service'
+        : "its namespace's intentions and config entries do not apply"
+      const text = `has a flat name, because it was injected without global.enableConsulNamespaces: ${effect}`
+      return { level: isDefault ? 'warning' : 'problem', what: nameOf(pod), text, hint: RESTART_HINT }
+    })
+}
+
+function envoyFindings(
   pod: MeshPod,
   own: readonly ProxyStatus[],
-  mayBeElsewhere: boolean,
-  { settings }: ServerExecTarget,
-  nowMs: number,
+  mayBeAbsent: boolean,
+  settings: ControllerSettings,
 ): readonly Finding[] {
   const what = nameOf(pod)
   const refused = own
@@ -102,8 +165,7 @@ function findingsOf(
       ({ Kind, Reason }): Finding => ({ level: 'problem', what, text: `Envoy rejected its ${Kind} (NACK): ${Reason}` }),
     )
   if (refused.length > 0) return refused
-  const isYoung = nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') < STARTUP_GRACE_MS
-  if (own.length === 0 && !mayBeElsewhere && !isYoung) {
+  if (own.length === 0 && !mayBeAbsent) {
     const text =
       'Envoy is not connected to any server: it runs with stale configuration and does not enforce new intentions'
     return [{ level: 'problem', what, text, hint: RESTART_HINT }]
@@ -111,44 +173,9 @@ function findingsOf(
   const warnings = annotationWarnings(pod.metadata.annotations).map(
     (text): Finding => ({ level: 'warning', what, text }),
   )
-  const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])]
+  const containers = [...(pod.spec.initContainers ?? []), ...pod.spec.containers]
   const image = containers.find(({ name }) => name.startsWith('envoy-sidecar'))?.image
   if (image === undefined || image === settings.injection.envoyImage) return warnings
   const text = `Envoy runs image ${image}, but new pods get ${settings.injection.envoyImage}`
   return [...warnings, { level: 'warning', what, text, hint: RESTART_HINT }]
-}
-
-const nameOf = ({ metadata }: KubeObject): string => `pod ${metadata.namespace}/${metadata.name}`
-
-/**
- * Finds pods that request a sidecar but have none, and reports why. A restart only helps if the webhook would inject
- * the pod now.
- */
-async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
-  const annotation = 'consul\\.hashicorp\\.com/connect-inject'
-  const fields = '{.metadata.namespace} {.metadata.name} {.spec.hostNetwork} {.metadata.labels.app}'
-  const template = `{range .items[?(@.metadata.annotations.${annotation}=="true")]}${fields}{"\\n"}{end}`
-  const selector = `!${INJECTION_KEYS.status}`
-  const args = ['get', 'pods', '--all-namespaces', '--selector', selector, '--output', `jsonpath=${template}`]
-  const lines = (await tools.kubectl(args)).split('\n').filter((line) => line !== '')
-  return lines.map((line) => {
-    const [namespace = '', name = '', hostNetwork, app] = line.split(' ')
-    const finding = (reason: string, hint: string): Finding => ({
-      level: 'problem',
-      what: `pod ${namespace}/${name}`,
-      text: `requests sidecar injection ${reason}: intentions do not apply to its inbound or outbound traffic`,
-      hint,
-    })
-    if (hostNetwork === 'true') return finding('but uses hostNetwork', 'turn hostNetwork off, or remove the annotation')
-    if (!isNamespaceAllowed(namespace, settings.injection)) {
-      return finding('but its namespace is excluded', 'see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
-    }
-    if (namespace === settings.namespace && app === 'consul') {
-      return finding(
-        'but has the "app" label that excludes the pods of the Helm release from injection',
-        'change the "app" label of the pod, or run the pod in another namespace',
-      )
-    }
-    return finding('but was created while the injector was unavailable', RESTART_HINT)
-  })
 }

@@ -14,7 +14,7 @@ export interface EventObject {
   readonly firstTimestamp?: string | null
   readonly lastTimestamp?: string | null
   readonly source?: { readonly component?: string }
-  readonly involvedObject: { readonly kind?: string; readonly name?: string }
+  readonly involvedObject: { readonly kind?: string; readonly name?: string; readonly uid?: string }
 }
 
 /** A Deployment, a StatefulSet or a DaemonSet. */

@@ -8,8 +8,17 @@ import { applicationBindingRule, podBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
- * Returns the settings for registering pods. API gateway names are left out of the reserved service names, because
- * creating a Gateway must not deregister a service with the same name.
+ * The service names that pods may not register. API gateway names are left out, because creating a Gateway must not
+ * deregister a service with the same name.
+ */
+export const reservedServiceNames = ({ meshGateway, gateways }: ControllerSettings): readonly string[] => [
+  ...SYSTEM_SERVICES,
+  ...(meshGateway.enabled ? [meshGateway.service] : []),
+  ...gateways.map(({ name }) => name),
+]
+
+/**
+ * Returns the settings for registering pods.
  *
  * @param client - must be able to read ACL objects
  */
@@ -17,13 +26,12 @@ export function podRegistrationSettingsOf(
   settings: ControllerSettings,
   client: () => HttpClient,
 ): PodRegistrationSettings {
-  const { name, namespace, datacenter, acls, meshGateway, gateways } = settings
-  const meshGateways = meshGateway.enabled ? [meshGateway.service] : []
+  const { name, namespace, datacenter, acls } = settings
   const podSelector = podBindingRule(settings).Selector
   return {
     name,
     namespace,
-    reservedNames: [...SYSTEM_SERVICES, ...meshGateways, ...gateways.map((gateway) => gateway.name)],
+    reservedNames: reservedServiceNames(settings),
     login: acls.manage
       ? { datacenter, rule: ACLBindingRule.of(applicationBindingRule(settings)), podSelector, client }
       : undefined,

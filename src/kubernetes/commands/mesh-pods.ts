@@ -1,0 +1,117 @@
+/**
+ * Reads a Helm release's injected pods and their Services, and runs the controller's own model on them, so that the
+ * commands and the controller cannot disagree about names, ports or rejections.
+ */
+import { messageOf, splitQualifiedName } from '#base'
+import type { ProxyStatus } from '#codec'
+import { DEFAULT_NAMESPACE, POD_NODE_SUFFIX } from '#mesh'
+import type { KubeObject } from '../api/kube-api.ts'
+import { reservedServiceNames } from '../controller/pod-release.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
+import { ClusterModel } from '../registration/cluster-model.ts'
+import { belongsToOtherRelease, DEFAULT_RELEASE } from '../registration/pod-authorization.ts'
+import { planPod } from '../registration/pod-plan.ts'
+import type { EndpointSlice, MeshPod, SelectingService } from '../registration/trimmed-objects.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+
+export const ALL_NAMESPACES = ['--all-namespaces'] as const
+
+export const listObjects = async <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
+  (await tools.get<{ readonly items: readonly T[] }>(args))?.items ?? []
+
+/** For objects that only refine a result, so that a user whom RBAC forbids to list them still gets the rest. */
+export const listIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
+  listObjects<T>(tools, ...args).catch((error: unknown) => {
+    if (!/\bforbidden\b/i.test(messageOf(error))) throw error
+    return []
+  })
+
+/** Whether a pod has neither finished nor begun to terminate. */
+export const isActive = ({ metadata, status }: MeshPod): boolean =>
+  metadata.deletionTimestamp === undefined && status?.phase !== 'Succeeded' && status?.phase !== 'Failed'
+
+export const isNamespacedPod = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[INJECTION_KEYS.namespacesStatus] === 'enabled'
+
+/**
+ * The active pods that were injected for a Helm release.
+ *
+ * @param list - listObjects() or listIfAllowed()
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function injectedPods(
+  { name, namespace }: Pick<ControllerSettings, 'name' | 'namespace'>,
+  tools: ClusterTools,
+  scope: readonly string[] = ALL_NAMESPACES,
+  list = listObjects,
+): Promise<readonly MeshPod[]> {
+  const pods = await list<MeshPod>(tools, 'pods', ...scope, '--selector', INJECTED_PODS_SELECTOR)
+  return pods.filter((pod) => isActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_RELEASE, name, namespace }))
+}
+
+/** Only the servers know the binding rules. The controller reports a pod that they reject in an Event. */
+const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
+
+/**
+ * Plans the pods as the controller does.
+ *
+ * @param scopes - for each read, the kubectl flags that select its namespaces
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function modelOf(
+  pods: readonly MeshPod[],
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  scopes: readonly (readonly string[])[] = [ALL_NAMESPACES],
+): Promise<ClusterModel> {
+  const { name, namespace, injection, acls } = settings
+  const read = async <T>(kind: string) =>
+    (await Promise.all(scopes.map((scope) => listIfAllowed<T>(tools, kind, ...scope)))).flat()
+  const [services, slices, accounts] = await Promise.all([
+    read<SelectingService>('services'),
+    read<EndpointSlice>('endpointslices'),
+    acls.manage ? read<KubeObject>('serviceaccounts') : [],
+  ])
+  const reservedNames = reservedServiceNames(settings)
+  const model = new ClusterModel(injection, { name, namespace, reservedNames, login: undefined })
+  for (const service of services) model.onService(service, undefined)
+  for (const slice of slices) model.onSlice(slice, undefined)
+  for (const account of accounts) model.onAccount(account, undefined)
+  for (const pod of pods) model.onPod(pod, undefined)
+  const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]))
+  // A flat pod has started only if the catalog has it, and the controller then lets it keep its names.
+  const flatNamesOf = (uid: string) => {
+    const pod = byUid.get(uid)
+    if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || isNamespacedPod(pod)) return []
+    const context = { settings: { ...injection, qualifiedNames: false }, services: model.services }
+    return planPod(pod, context).instances.map((instance) => instance.name)
+  }
+  model.update({ rights: acls.manage ? ANY_LOGIN : undefined, flatNamesOf, recordsOf: () => [] })
+  return model
+}
+
+/**
+ * Returns a pod's connected proxies, which are the proxies whose IDs start with the pod's name. One pod's name can be a
+ * prefix of another's (`web` and `web-2`), so proxies that belong to a pod with such a longer name are excluded.
+ */
+export function proxiesOf(
+  { metadata: { name, namespace }, spec }: MeshPod,
+  pods: readonly MeshPod[],
+  proxies: readonly ProxyStatus[],
+): readonly ProxyStatus[] {
+  const onNode = proxies.filter(({ Node }) => Node === `${spec.nodeName}${POD_NODE_SUFFIX}`)
+  // Of two pods with the same name on one node, the second has its namespace in its IDs.
+  const qualified = onNode.filter(({ ID }) => ID.startsWith(`${name}.${namespace}.`))
+  if (qualified.length > 0) return qualified
+  const isOf = (id: string, pod: string) => id === pod || id.startsWith(`${pod}-`) || id.startsWith(`${pod}.`)
+  const longer = pods.filter((pod) => pod.spec.nodeName === spec.nodeName && pod.metadata.name.startsWith(`${name}-`))
+  return onNode.filter(({ ID, Service }) => {
+    if (ID !== name && !ID.startsWith(`${name}-`)) return false
+    const owner = splitQualifiedName(Service).namespace
+    const isOfNamesake = (pod: MeshPod) => pod.metadata.name === name && pod.metadata.namespace === owner
+    if (owner !== DEFAULT_NAMESPACE && owner !== namespace && pods.some(isOfNamesake)) return false
+    const mayOwn = ({ metadata }: MeshPod) => owner === DEFAULT_NAMESPACE || owner === metadata.namespace
+    return !longer.some((other) => mayOwn(other) && isOf(ID, other.metadata.name))
+  })
+}

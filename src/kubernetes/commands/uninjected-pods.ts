@@ -1,0 +1,79 @@
+/**
+ * Finds pods that should have a sidecar but have none, by the rules of the admission webhook.
+ */
+import { messageOf } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { isSelectedForInjection } from '../injection/admission.ts'
+import { INJECT_KEY, INJECTION_KEYS, isTrue } from '../injection/annotations.ts'
+import { uninjectedPodWarnings } from '../injection/pod-warnings.ts'
+import type { InjectablePod } from '../injection/pods.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import type { Finding } from './finding.ts'
+import { listIfAllowed } from './mesh-pods.ts'
+
+export const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
+const UNPROTECTED = 'intentions do not apply to its inbound or outbound traffic'
+
+/** Whole pods of a large cluster would exceed the output limit. kubectl prints maps as JSON, without tabs or newlines. */
+const FIELDS = [
+  ...['metadata.namespace', 'metadata.name', 'metadata.deletionTimestamp', 'spec.hostNetwork'],
+  ...['metadata.labels', 'metadata.annotations'],
+]
+
+type Labels = Readonly<Record<string, string>>
+
+/** @throws TOOL_FAILED, TOOL_MISSING */
+export async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+  const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
+  const [text, namespaces] = await Promise.all([
+    tools.kubectl([
+      ...['get', 'pods', '--all-namespaces', '--selector', `!${INJECTION_KEYS.status}`],
+      ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
+    ]),
+    listIfAllowed<KubeObject>(tools, 'namespaces'),
+  ])
+  const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
+  return text.split('\n').flatMap((line) => {
+    const [namespace = '', name = '', deleted, hostNetwork, labels, annotations] = line.split('\t')
+    if (name === '' || deleted) return []
+    const maps = { labels: JSON.parse(labels || '{}'), annotations: JSON.parse(annotations || '{}') }
+    const pod = {
+      metadata: { namespace, name, ...maps },
+      spec: { containers: [], hostNetwork: hostNetwork === 'true' },
+    }
+    return uninjectedFindings(pod, labelsOf.get(namespace) ?? {}, settings)
+  })
+}
+
+/** Says why a pod has no sidecar; empty if nothing asks for one. A restart is advised only if it would help. */
+export function uninjectedFindings(
+  pod: InjectablePod,
+  namespaceLabels: Labels,
+  { injection: settings, namespace: releaseNamespace }: ControllerSettings,
+): readonly Finding[] {
+  const { namespace = '', name, annotations = {} } = pod.metadata
+  const what = `pod ${namespace}/${name}`
+  const context = { settings, releaseNamespace, labelsOf: () => namespaceLabels }
+  const isAnnotated = isTrue(annotations[INJECT_KEY]?.trim() ?? '')
+  if (annotations[INJECTION_KEYS.status]) {
+    const text = `has no sidecar, because it was created with the annotation "${INJECTION_KEYS.status}"`
+    return isAnnotated ? [{ level: 'problem', what, text, hint: "remove the annotation from the pod's template" }] : []
+  }
+  try {
+    if (!isSelectedForInjection(pod, namespace, context)) {
+      const level = isAnnotated ? 'problem' : 'warning'
+      return uninjectedPodWarnings(pod, namespaceLabels, context).map((text) => ({ level, what, text }))
+    }
+  } catch (error) {
+    return [{ level: 'warning', what, text: `has no sidecar, and a new pod would be rejected: ${messageOf(error)}` }]
+  }
+  const finding = (level: Finding['level'], text: string) => [
+    { level, what, text: `${text}: ${UNPROTECTED}`, hint: RESTART_HINT },
+  ]
+  if (isAnnotated)
+    return finding('problem', 'requests sidecar injection but was created while the injector was unavailable')
+  return isSelectedForInjection(pod, namespace, { ...context, settings: { ...settings, byDefault: false } })
+    ? finding('problem', 'has no sidecar yet, although its namespace is labeled for injection')
+    : finding('warning', 'has no sidecar yet, although connectInject.default is set')
+}

@@ -1,0 +1,97 @@
+/**
+ * Explains why an injected pod does not get past the mesh's init containers.
+ */
+import { HanseError, messageOf } from '#base'
+import { parseEventMessage } from '../controller/events.ts'
+import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import type { PodPlan } from '../registration/pod-plan.ts'
+import type { MeshPod } from '../registration/trimmed-objects.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { listIfAllowed } from './mesh-pods.ts'
+import type { EventObject } from './pod-status.ts'
+
+const MAX_LOG_CHARACTERS = 400
+
+/** What is wrong with a pod, and the fix. */
+export interface Explanation {
+  readonly text: string
+  readonly hint?: string
+}
+
+export const explanationOf = (error: unknown): Explanation => ({
+  text: messageOf(error),
+  ...(error instanceof HanseError && error.hint ? { hint: error.hint } : {}),
+})
+
+/** The status of the init container that a pending pod waits for. A native sidecar only has to start. */
+export function blockingContainer({ spec, status }: MeshPod) {
+  if (status?.phase !== 'Pending') return undefined
+  const isSidecar = (name: string) => spec.initContainers?.some((each) => each.name === name && each.restartPolicy)
+  return status.initContainerStatuses?.find(({ name, state, started }) =>
+    isSidecar(name) ? started !== true : state?.terminated?.exitCode !== 0,
+  )
+}
+
+/** Whether a pod waits for an injected container, and not for the scheduler or an init container of its own. */
+export function waitsForMesh(pod: MeshPod): boolean {
+  const name = blockingContainer(pod)?.name ?? ''
+  return name === INIT_CONTAINER || name.startsWith('envoy-sidecar')
+}
+
+/** The Warning Events of pods. @throws TOOL_FAILED, TOOL_MISSING */
+export const podWarningEvents = (tools: ClusterTools, scope: readonly string[]): Promise<readonly EventObject[]> =>
+  listIfAllowed(tools, 'events', ...scope, '--field-selector', 'type=Warning,involvedObject.kind=Pod')
+
+const eventsOf = ({ metadata }: MeshPod, events: readonly EventObject[]) =>
+  events.filter(({ involvedObject }) => involvedObject.uid === metadata.uid)
+
+/** Why the controller does not register a pod. Its Event comes first, because only the controller knows the ACL rules. */
+export function rejectionOf(
+  pod: MeshPod,
+  plan: PodPlan | undefined,
+  events: readonly EventObject[],
+): Explanation | undefined {
+  const event = eventsOf(pod, events).find(
+    ({ source, reason }) => source?.component === 'hanse-controller' && reason !== 'PodServicesLeftOut',
+  )
+  if (event !== undefined) {
+    const { task: _task, ...explanation } = parseEventMessage(event.message)
+    return explanation
+  }
+  return plan?.instances.length === 0 && plan.warning !== undefined ? explanationOf(plan.warning) : undefined
+}
+
+/**
+ * What Kubernetes and the container's log say about a waiting pod.
+ *
+ * @param readsLog - whether to spend a kubectl call on the log
+ */
+export async function waitingReason(
+  pod: MeshPod,
+  events: readonly EventObject[],
+  tools: ClusterTools,
+  readsLog = true,
+): Promise<Explanation> {
+  const { name, namespace = '' } = pod.metadata
+  const { name: container = INIT_CONTAINER, state, lastState } = blockingContainer(pod) ?? {}
+  const logs = ['logs', name, '--namespace', namespace, '--container', container]
+  const hasRun = state?.waiting === undefined || lastState?.terminated !== undefined
+  const log = hasRun && readsLog ? await tools.kubectl([...logs, '--tail=1']).catch(() => '') : ''
+  const { reason = '', message = '' } = state?.waiting ?? {}
+  const [latest] = eventsOf(pod, events).sort((a, b) => (b.lastTimestamp ?? '').localeCompare(a.lastTimestamp ?? ''))
+  const ofKubelet = reason === 'PodInitializing' ? '' : [reason, message].filter(Boolean).join(': ')
+  const why = (log.trim().replace(/^waiting: /, '') || ofKubelet || latest?.message || '').replaceAll(/\s+/g, ' ')
+  const next = hasRun ? logs : ['describe', 'pod', name, '--namespace', namespace]
+  return {
+    text: `container "${container}" ${why === '' ? 'is not done' : `reports: ${why.slice(0, MAX_LOG_CHARACTERS)}`}`,
+    hint: `for details, run ${kubectlLine(tools, ...next)}`,
+  }
+}
+
+/** A kubectl command for the user to run against the same cluster. */
+export const kubectlLine = ({ context }: ClusterTools, ...args: readonly string[]): string =>
+  ['kubectl', ...(context === undefined ? [] : ['--context', context]), ...args].map(shellWord).join(' ')
+
+/** Quotes text as a single shell word. */
+export const shellWord = (text: string): string =>
+  /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
