@@ -8,8 +8,8 @@ import { BUNDLED_CHART_PATH, CLUSTER_FLAGS, clusterTools, printFindings } from '
 export const command: Command = {
   name: 'k8s preflight',
   help: `Validates values files as the Helm chart would. Then checks the cluster's Kubernetes version, its storage, and your RBAC permissions. For
-a secondary, also checks the federation secret and the Kubernetes API URL. Warns if an upgrade would disable ACLs, TLS or gossip
-encryption. Makes no changes. Exits with status 1 if it finds a problem.`,
+a secondary, also checks the federation secret and the Kubernetes API URL. Warns if an upgrade would disable ACLs, TLS, gossip
+encryption or sidecar injection. Makes no changes. Exits with status 1 if it finds a problem.`,
   flags: {
     ...CLUSTER_FLAGS,
     f: { kind: 'list', value: 'file', help: 'Helm values file; repeatable' },

@@ -33,6 +33,8 @@ class Cluster extends ClusterTools {
   /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
+  /** The settings of the installed release. */
+  installed: object = NAMESPACED
   /** Names of the injected pods, one per line. */
   pods = ''
   /** Output or error of `helm get values`. */
@@ -48,7 +50,7 @@ class Cluster extends ClusterTools {
     if (args[0] === 'template') return manifests(this.next)
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
     if (args[0] === 'upgrade') return this.notes
-    if (args[1] === 'manifest') return manifests(NAMESPACED)
+    if (args[1] === 'manifest') return manifests(this.installed)
     if (this.#values instanceof Error) throw this.#values
     return this.#values
   }
@@ -188,6 +190,10 @@ test('preflight warns about features that an upgrade disables, and about ignored
     await warnings(),
     /disables ACLs.*disables TLS.*disables gossip encryption.*disables namespaces.*"other-server".*\nacls: nothing reads it$/s,
   )
+  tools.installed = { ...PROTECTED, injection: { enabled: true } }
+  tools.next = PROTECTED
+  tools.pods = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+  assert.match(await warnings(), /^disables sidecar injection .*, but 1 pod has a sidecar: shop\/web-1$/m)
 })
 
 test('nothing is installed if only the secondary would encrypt gossip', async () => {

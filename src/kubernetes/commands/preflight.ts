@@ -19,6 +19,7 @@ import {
 } from '../controller/received-secret.ts'
 import { type ControllerSettings, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { injectedPodsSummary, RECREATE_PODS } from './dependents.ts'
 import type { Finding } from './finding.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
@@ -269,6 +270,11 @@ async function checkUpgrade(
   )
   const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current values'
   const losses = protectionsLostByUpgrade(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
+  if (before.settings.injection.enabled && !next.settings.injection.enabled) {
+    const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
+    const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
+    losses.push(warning('upgrade', loss, pods ? `keep the value, or after the upgrade ${RECREATE_PODS}` : hint))
+  }
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
 

@@ -13,6 +13,7 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, GROUP } from '../definitions/custom-resources.ts'
 import { domainOf, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { uninstallWarnings } from './dependents.ts'
 import { installedReleases, isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 
 interface List {
@@ -25,6 +26,8 @@ export interface UninstallOptions {
   /** Also deletes volumes and Secrets, after which the datacenter cannot be restored. */
   readonly deleteData: boolean
   readonly print: (line: string) => void
+  /** Asks whether to continue. Called before any change, and only if something depends on the release. */
+  readonly confirm: () => Promise<boolean>
 }
 
 /** Timeout for each step: stopping the controller, `helm uninstall`, and termination of the other pods. */
@@ -32,9 +35,20 @@ const TERMINATION_TIMEOUT_SECONDS = 60
 
 /**
  * Uninstalls a release and, with `deleteData`, deletes its data.
+ * @returns false if the user declined
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function uninstall({ release, deleteData, print }: UninstallOptions, tools: ClusterTools): Promise<void> {
+export async function uninstall(options: UninstallOptions, tools: ClusterTools): Promise<boolean> {
+  const own = { release: options.release, namespace: tools.namespace }
+  const settings = (await installedReleases(tools, 'here')).find((each) => isSameRelease(each, own))
+  const warnings = settings === undefined ? [] : await uninstallWarnings(settings, tools)
+  for (const line of warnings) options.print(line)
+  if (warnings.length > 0 && !(await options.confirm())) return false
+  await remove(options, tools)
+  return true
+}
+
+async function remove({ release, deleteData, print }: UninstallOptions, tools: ClusterTools): Promise<void> {
   const byHelm = await isInstalled(release, tools)
   const own = { release, namespace: tools.namespace }
   const releases = await installedReleases(tools)

@@ -1,0 +1,70 @@
+/**
+ * Finds what depends on a Helm release, for the warnings before it is uninstalled or its injector is turned off.
+ */
+import { messageOf } from '#base'
+import { FederationStatus } from '#client'
+import { isReady, type Pod } from '../api/resources.ts'
+import { type ControllerSettings, isSecondary } from '../controller/settings.ts'
+import { keyOf } from '../registration/trimmed-objects.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { injectedPods, listObjects } from './mesh-pods.ts'
+import { execInServer } from './server-exec.ts'
+
+const MAX_NAMED_PODS = 20
+
+/** What to do about injected pods that lose their control plane. */
+export const RECREATE_PODS =
+  'recreate all of them together with kubectl rollout restart, because a pod without a sidecar cannot call a pod that still has one'
+
+/**
+ * Counts and names a release's injected pods; undefined if there are none.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
+  const all = (await injectedPods(settings, tools)).map(keyOf).sort()
+  if (all.length === 0) return undefined
+  const more = all.length > MAX_NAMED_PODS ? [`and ${all.length - MAX_NAMED_PODS} more`] : []
+  const count = all.length === 1 ? '1 pod has a sidecar' : `${all.length} pods have a sidecar`
+  return { count, names: [...all.slice(0, MAX_NAMED_PODS), ...more] }
+}
+
+/**
+ * Describes what an uninstallation would break; empty if nothing depends on the release. A failed lookup is reported
+ * and not thrown, because a broken release must remain removable.
+ */
+export async function uninstallWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+  const failed = (what: string) => (error: unknown) => [`Failed to check for ${what}: ${messageOf(error)}`]
+  const warnings = await Promise.all([
+    podWarnings(settings, tools).catch(failed('pods with a sidecar')),
+    secondaryWarnings(settings, tools).catch(failed('secondary datacenters')),
+  ])
+  return warnings.flat()
+}
+
+async function podWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+  const pods = await injectedPodsSummary(settings, tools)
+  if (pods === undefined) return []
+  return [
+    `${pods.count} that will no longer get configuration or certificates:`,
+    ...pods.names.map((name) => `  ${name}`),
+    `After uninstalling, ${RECREATE_PODS}.`,
+  ]
+}
+
+async function secondaryWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+  if (isSecondary(settings)) return []
+  const selector = `app=consul,component=server,release=${settings.release}`
+  const server = (await listObjects<Pod>(tools, 'pods', '--selector', selector)).find(isReady)
+  const unknown = (reason: string) =>
+    settings.meshGateway.enabled ? [`Failed to check for secondary datacenters: ${reason}`] : []
+  if (server === undefined) return unknown('no server pod is ready')
+  const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
+  if (typeof answer !== 'string') return unknown(answer.text)
+  const { Datacenters } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  const others = Datacenters.map(({ Name }) => Name).filter((name) => name !== settings.datacenter)
+  if (others.length === 0) return []
+  return [
+    `${settings.datacenter} is the primary of ${others.sort().join(', ')}. Without it, a secondary cannot change intentions, config entries or ACLs, or renew its CA certificate.`,
+    'Uninstall the secondaries first, or keep the data and install the primary again.',
+  ]
+}

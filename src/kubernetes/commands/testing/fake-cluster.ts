@@ -1,0 +1,71 @@
+/**
+ * Test fixture: answers the commands' kubectl and helm calls from objects in memory.
+ */
+import type { KubeObject } from '../../api/kube-api.ts'
+import { INJECTION_KEYS } from '../../injection/annotations.ts'
+import { INIT_CONTAINER } from '../../injection/injected-pod.ts'
+import { type PodFields, testPod } from '../../registration/testing/cluster-fixture.ts'
+import type { MeshPod } from '../../registration/trimmed-objects.ts'
+import { ClusterTools } from '../cluster-tools.ts'
+
+export const SERVER = { metadata: { name: 'server' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } }
+
+/** An injected pod in a phase. A pending pod waits for the mesh's init container. */
+export function podIn(phase: string, key: string, fields: PodFields = {}): MeshPod {
+  const pod = testPod(key, fields)
+  return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER }] } }
+}
+
+export class FakeCluster extends ClusterTools {
+  readonly settings: object
+  /** By the plural that kubectl is given. */
+  readonly objects: Record<string, KubeObject[]> = {}
+  /** The `kubectl` and `helm` subcommands that change something. */
+  readonly changes: string[] = []
+  pods: MeshPod[] = []
+  proxies: { readonly ID: string; readonly Service: string }[] = []
+  log = ''
+  /** Answers the other commands that run in a server. */
+  exec: (script: string) => Promise<unknown> = () => Promise.reject(new Error('no server'))
+
+  constructor(injection: object = {}) {
+    super({ context: 'dc1', namespace: 'consul', signal: new AbortController().signal })
+    this.settings = {
+      ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1', customResources: true },
+      ...{ domain: 'consul', injection: { enabled: true, allowNamespaces: ['*'], ...injection } },
+    }
+  }
+
+  override async helm([verb = '']: readonly string[]): Promise<string> {
+    if (verb !== 'list') this.changes.push(verb)
+    return verb === 'list' ? 'consul' : 'release "consul" uninstalled'
+  }
+
+  override async kubectl(args: readonly string[]): Promise<string> {
+    const [verb = '', kind = '', name] = args
+    const flag = (flagName: string) => (args.includes(flagName) ? args[args.indexOf(flagName) + 1] : undefined)
+    const script = args.at(-1) ?? ''
+    if (verb === 'logs') return this.log
+    if (script.includes('hanse connect status'))
+      return JSON.stringify({ Proxies: this.proxies.map((proxy) => ({ ...proxy, Node: 'n1-virtual' })) })
+    if (verb === 'exec') return JSON.stringify(await this.exec(script))
+    if (verb !== 'get') {
+      this.changes.push(verb)
+      return ''
+    }
+    const isHere = ({ metadata }: KubeObject) => [undefined, metadata.namespace].includes(flag('--namespace'))
+    const list = (items: readonly object[]) => JSON.stringify({ items })
+    const pods = this.pods.filter(isHere)
+    const isInjected = ({ metadata }: KubeObject) => metadata.labels?.[INJECTION_KEYS.status] !== undefined
+    const selector = flag('--selector') ?? ''
+    if (kind === 'configmaps')
+      return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])
+    if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
+    if (kind !== 'pods') return list((this.objects[kind] ?? []).filter(isHere))
+    if (selector.includes('component')) return list(selector.includes('component=server') ? [SERVER] : [])
+    if (!selector.startsWith('!')) return list(pods.filter(isInjected))
+    const line = ({ metadata: { namespace, name, deletionTimestamp, labels, annotations }, spec }: MeshPod) =>
+      `${[namespace, name, deletionTimestamp, spec.hostNetwork, JSON.stringify(labels), JSON.stringify(annotations)].join('\t')}\n`
+    return pods.flatMap((pod) => (isInjected(pod) ? [] : line(pod))).join('')
+  }
+}
