@@ -1,7 +1,6 @@
 /**
  * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and explains the result.
  */
-import { CALL_DIAGNOSIS } from '#client'
 import type { Command } from '../command.ts'
 import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 import { diagnosisStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
@@ -9,8 +8,9 @@ import { diagnosisStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
 export const command: Command = {
   name: 'k8s troubleshoot',
   usage: 'POD SERVICE',
-  help: `Traces a call from a pod to a service through the mesh, using the servers' state, and reports what prevents the call from working. See
-\`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace.`,
+  help: `Traces a call from a pod to a service through the mesh, using the state of the pod, the Service and the servers, and reports what prevents the call from working. See
+\`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace. SERVICE is a name in the pod's
+namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
@@ -28,8 +28,7 @@ export const command: Command = {
     const [pod = '', service = ''] = args
     const { troubleshootPodCall: followPodCall } = await import('#kubernetes')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
-    const answer = await followPodCall(call, await clusterTools(context))
-    const found = CALL_DIAGNOSIS.kind.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+    const found = await followPodCall(call, await clusterTools(context))
     print(prettyDiagnosis(found))
     return diagnosisStatus(found)
   },

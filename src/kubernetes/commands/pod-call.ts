@@ -1,18 +1,39 @@
 /**
- * Diagnoses why a pod can or cannot call a service, based on the servers' state.
+ * Diagnoses why a pod can or cannot call a service: first from the pod's state, then from the Kubernetes Service, and
+ * then from the servers' state.
  */
+import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
+import { ProxiesReply } from '#codec'
+import type { KubeObject } from '../api/kube-api.ts'
 import { isReady, type Pod } from '../api/resources.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
-import type { InjectablePod } from '../injection/pods.ts'
-import { registrarOf, type SelectingService } from '../registration/pod-instances.ts'
+import { INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
+import { podOptions } from '../injection/pod-options.ts'
+import type { PodPlan } from '../registration/pod-plan.ts'
+import { keyOf, type MeshPod } from '../registration/trimmed-objects.ts'
+import { type CallHop, withKubernetesAdvice } from './call-advice.ts'
+import { type Destination, destinationByName, destinationOf, parseDialedAddress } from './call-destination.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { injectedPods, isActive, listIfAllowed, listObjects, modelOf, proxiesOf } from './mesh-pods.ts'
+import type { EventObject } from './pod-status.ts'
 import { installedRelease } from './releases.ts'
 import { execInServer } from './server-exec.ts'
+import { RESTART_HINT, uninjectedFindings } from './uninjected-pods.ts'
+import {
+  type Explanation,
+  podWarningEvents,
+  rejectionOf,
+  shellWord,
+  waitingReason,
+  waitsForMesh,
+} from './waiting-pods.ts'
 
 /** Identifies a call from a pod to a service. */
 export interface PodCall {
   /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
+  /** See parseDialedAddress(). */
   readonly service: string
   /**
    * The called service's datacenter. If undefined, the datacenter is taken from the pod's upstream for that service.
@@ -21,34 +42,142 @@ export interface PodCall {
   readonly release: string | undefined
 }
 
-interface List<T> {
-  readonly items: readonly T[]
-}
+/** How many of the services behind a headless Service are tried. Each costs a call to a server. */
+const MAX_DESTINATIONS = 4
 
-/** Quotes an argument for the shell in a server pod. */
-const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`
-
-/**
- * Runs `hanse troubleshoot call` in a server pod.
- *
- * @returns the output of `hanse troubleshoot call -format json`
- * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
- */
-export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): Promise<string> {
+/** @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING */
+export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): Promise<CallDiagnosis> {
   const settings = await installedRelease(call.release, tools)
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
-  const inNamespace = ['--namespace', namespace]
-  const pod = await tools.get<InjectablePod>(['pod', name, ...inNamespace])
-  const services = await tools.get<List<SelectingService>>(['services', ...inNamespace])
-  const registered = pod ? registrarOf(services?.items ?? [], settings.injection)(pod) : []
-  const source = registered.find(({ Service }) => Service['Kind'] === undefined)?.Service.Service
-  if (source === undefined) throw kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
+  const pod = name === '' ? undefined : await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
+  const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
+  if (pod === undefined) throw unknownPod()
+  const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
+    diagnosisOf({ Source, Destination, Datacenter: settings.datacenter, Hops })
+  const stopped = ({ text, hint = '' }: Explanation) =>
+    concluded(keyOf(pod), call.service, [{ Name: 'pod', State: 'broken', Text: text, Hint: hint, Command: '' }])
+  if (pod.metadata.annotations?.[INJECTION_KEYS.status] !== INJECTED_STATUS)
+    return stopped(await missingSidecar(pod, settings, tools))
+  if (!isActive(pod)) return stopped({ text: 'the pod has finished or is terminating', hint: 'name a running pod' })
+
+  const address = parseDialedAddress(call.service, namespace)
+  const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
+  const scopes = [...namespaces].map((each) => ['--namespace', each])
+  const listed = await Promise.all(scopes.map((scope) => injectedPods(settings, tools, scope, listIfAllowed)))
+  const pods = [pod, ...listed.flat().filter((each) => keyOf(each) !== keyOf(pod))]
+  const model = await modelOf(pods, settings, tools, scopes)
+  const plans = pods.flatMap(({ metadata }) => model.planOf(metadata.uid ?? '') ?? [])
+  const plan = model.planOf(pod.metadata.uid ?? '')
+  const events = await podWarningEvents(tools, ['--namespace', namespace])
+  const obstacle = await obstacleOf(pod, plan, events, tools)
+  if (obstacle !== undefined) return stopped(obstacle)
+  const planned = plan?.instances[0]?.name
+  if (planned === undefined) throw unknownPod()
+
+  const run = await serverShell(settings, tools)
+  const status = ProxiesReply.fromJson(await run('hanse connect status -format json'), '', { unknownKeys: 'skip' })
+  const connected = proxiesOf(pod, pods, status.Proxies ?? []).map(({ Service }) => Service)
+  if (connected.length === 0 && (status.Silent ?? []).length === 0)
+    return stopped(
+      rejectionOf(pod, plan, events) ?? { text: "the pod's Envoy is not connected to any server", hint: RESTART_HINT },
+    )
+  // The ACL rules, which only the servers know, can give a pod another name during a migration.
+  const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
+
+  const { upstreams, transparentProxy } = podOptions(pod, {}, settings.injection)
+  const byName = destinationByName(address, settings)
+  const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
+  const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
+  const destination =
+    isRemote || !transparentProxy || upstream ? byName : destinationOf(address, { settings, model, plans })
+  const target = call.datacenter === undefined ? '' : `-datacenter ${shellWord(call.datacenter)}`
+  let first: CallDiagnosis | undefined
+  for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
+    const answer = await run(
+      `hanse troubleshoot call -format json ${target} -- ${shellWord(source)} ${shellWord(service)}`,
+    )
+    const found = CALL_DIAGNOSIS.kind.fromJson(answer, '', { unknownKeys: 'skip' })
+    const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
+    const context = { ...ends, datacenter: call.datacenter, settings, tools }
+    const hops = found.Hops.map((hop) => withKubernetesAdvice(onPort(hop, service, destination), context))
+    const diagnosis = concluded(source, service, [...destination.hops, ...(await Promise.all(hops))])
+    if (diagnosis.Verdict === 'works') return diagnosis
+    first ??= diagnosis
+  }
+  return first ?? concluded(source, call.service, destination.hops)
+}
+
+/**
+ * The servers diagnose the main port, with the protocol of its config entries. On a TCP port, an intention with L7
+ * permissions denies every connection.
+ */
+function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: Destination): CallHop {
+  if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
+  if (appProtocol !== undefined && hop.Text.endsWith('uses protocol tcp')) {
+    const Text = `the intention to "${service}" has L7 permissions, which decide on each ${appProtocol} request`
+    return {
+      ...hop,
+      State: 'unknown',
+      Text,
+      Hint: 'if a ServiceDefaults sets the protocol tcp, they deny the main port',
+      Command: '',
+    }
+  }
+  if (tcpPort === undefined) return hop
+  const Text = `the intention to "${service}" has L7 permissions, which deny port ${tcpPort} because it has no HTTP appProtocol`
+  return { ...hop, State: 'broken', Text, Hint: '', Command: '' }
+}
+
+function diagnosisOf(call: Omit<CallDiagnosis, 'Verdict' | 'Text'>): CallDiagnosis {
+  const { Source, Destination, Hops } = call
+  const broken = Hops.find(({ State }) => State === 'broken')
+  if (broken) return { ...call, Verdict: 'broken', Text: `${Source} cannot call ${Destination}: ${broken.Text}` }
+  const unknown = Hops.find(({ State }) => State === 'unknown')
+  if (unknown === undefined) return { ...call, Verdict: 'works', Text: `${Source} can call ${Destination}` }
+  return {
+    ...call,
+    Verdict: 'unknown',
+    Text: `cannot determine whether ${Source} can call ${Destination}: ${unknown.Text}`,
+  }
+}
+
+async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<Explanation> {
+  const selector = ['--field-selector', `metadata.name=${pod.metadata.namespace}`]
+  const [namespace] = await listIfAllowed<KubeObject>(tools, 'namespaces', ...selector)
+  const [finding] = uninjectedFindings(pod, namespace?.metadata.labels ?? {}, settings)
+  const hint = 'give the pod the annotation consul.hashicorp.com/connect-inject: "true", and recreate it'
+  return finding ?? { text: 'the pod has no sidecar, so it is not in the mesh', hint }
+}
+
+/** Why an injected pod cannot call anything yet. */
+async function obstacleOf(
+  pod: MeshPod,
+  plan: PodPlan | undefined,
+  events: readonly EventObject[],
+  tools: ClusterTools,
+): Promise<Explanation | undefined> {
+  const { name, namespace = '' } = pod.metadata
+  // An Event can outlive its problem, so it does not count against a pod that has started.
+  const rejection = rejectionOf(pod, plan, waitsForMesh(pod) ? events : [])
+  if (waitsForMesh(pod)) {
+    const reason = rejection ?? (await waitingReason(pod, events, tools))
+    return { ...reason, text: `the pod is stuck in Init: ${reason.text}` }
+  }
+  if (rejection !== undefined || pod.status?.podIP !== undefined) return rejection
+  return {
+    text: 'the pod has not started',
+    hint: `for details, run kubectl describe pod ${name} --namespace ${namespace}`,
+  }
+}
+
+/** Returns a function that runs a command in a ready server pod and parses its JSON output. */
+async function serverShell(settings: ControllerSettings, tools: ClusterTools) {
   const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
-  const server = (await tools.get<List<Pod>>(['pods', ...selector]))?.items.find(isReady)
+  const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isReady)
   if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
-  const target = call.datacenter === undefined ? '' : `-datacenter ${quoted(call.datacenter)}`
-  const command = `hanse troubleshoot call -format json ${target} -- ${quoted(source)} ${quoted(call.service)}`
-  const answer = await execInServer(command, { settings, server }, tools)
-  if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
-  return answer
+  return async (command: string): Promise<unknown> => {
+    const answer = await execInServer(command, { settings, server }, tools)
+    if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
+    return JSON.parse(answer)
+  }
 }

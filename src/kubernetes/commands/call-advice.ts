@@ -1,0 +1,126 @@
+/**
+ * Replaces the servers' advice for a call, which is meant for machines, with advice for Kubernetes.
+ */
+import { foldCase, splitQualifiedName } from '#base'
+import type { CallDiagnosis } from '#client'
+import type { KubeObject } from '../api/kube-api.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { GROUP } from '../definitions/custom-resources.ts'
+import { namingOf } from '../definitions/naming.ts'
+import { ANNOTATION_PREFIX } from '../injection/annotations.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { ALL_NAMESPACES, listIfAllowed } from './mesh-pods.ts'
+import { kubectlLine, shellWord } from './waiting-pods.ts'
+
+export type CallHop = CallDiagnosis['Hops'][number]
+
+/** The two ends of a call, each as a mesh service and a Kubernetes namespace. */
+export interface AdviceContext {
+  readonly source: CallEnd
+  readonly destination: CallEnd
+  /** The datacenter that the user asked for. */
+  readonly datacenter: string | undefined
+  readonly settings: ControllerSettings
+  readonly tools: ClusterTools
+}
+
+interface CallEnd {
+  readonly service: string
+  readonly namespace: string
+}
+
+interface ServiceIntentions extends KubeObject {
+  readonly spec?: {
+    readonly destination?: { readonly name?: string; readonly namespace?: string }
+    readonly sources?: readonly { readonly name?: string; readonly namespace?: string }[]
+  }
+}
+
+const RESOURCE = `serviceintentions.${GROUP}`
+
+/** @throws TOOL_FAILED, TOOL_MISSING */
+export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext): Promise<CallHop> {
+  if (hop.State === 'works') return hop
+  const { tools, settings, datacenter } = context
+  const runs = (command: string) => hop.Command.startsWith(`hanse ${command}`)
+  const contextFlag = tools.context === undefined ? '' : ` -context ${shellWord(tools.context)}`
+  const own = (command: string) =>
+    `hanse k8s ${command}${contextFlag}${tools.namespace === 'consul' ? '' : ` -namespace ${shellWord(tools.namespace)}`}`
+  const elsewhere = datacenter === undefined || datacenter === settings.datacenter ? '' : `, also in ${datacenter}`
+  const check = (Hint: string) => ({ ...hop, Hint: `${Hint}; check the pods${elsewhere}`, Command: own('check') })
+  if (hop.Name === 'intention' && hop.State === 'broken' && settings.customResources)
+    return { ...hop, ...(await intentionAdvice(hop, context)) }
+  if (hop.Name === 'upstream') return { ...hop, Hint: upstreamHint(context), Command: '' }
+  if (runs('services register')) {
+    const naming = settings.injection.qualifiedNames ? '; name a service of another namespace as NAMESPACE/NAME' : ''
+    return check(`the service needs a running pod with a sidecar${naming}`)
+  }
+  if (runs('connect proxy -gateway'))
+    return { ...hop, Hint: 'that cluster needs meshGateway.enabled and a ready gateway pod', Command: own('status') }
+  if (runs('connect proxy') || runs('connect status'))
+    return check(runs('connect status') ? hop.Hint : "the pod's Envoy is not connected")
+  if (runs('acl token')) return check("recreate the pod if its Envoy's token stays without permissions")
+  if (runs('federation status') || runs('catalog datacenters')) return { ...hop, Command: own('status') }
+  if (hop.Name === 'gateway' && hop.State === 'warning')
+    return { ...hop, Hint: 'to go through gateways, set meshGateway.mode to "local" in the ProxyDefaults resource' }
+  if (hop.Name === 'endpoints' && hop.Text.includes(' reports: Pod "')) {
+    const Command = kubectlLine(tools, 'get', 'pods', '--namespace', context.destination.namespace)
+    return { ...hop, Hint: 'a pod receives calls only while it is ready and a Service selects it', Command }
+  }
+  return hop
+}
+
+/** How a custom resource or an annotation names one end of the call. */
+function resourceName({ service, namespace }: CallEnd, settings: ControllerSettings) {
+  const { mode } = namingOf(settings)
+  if (mode === 'flat') return { name: service, namespace }
+  const split = splitQualifiedName(service)
+  // During a migration, a flat name stands for the service of the pod's namespace.
+  return mode !== 'qualified' && split.name === service ? { name: service, namespace } : split
+}
+
+function upstreamHint({ destination, datacenter, settings }: AdviceContext): string {
+  const { name, namespace } = resourceName(destination, settings)
+  const upstream = [settings.injection.qualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()
+  return `add "${upstream.join(':')}", with a free port, to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams`
+}
+
+/** A service has one ServiceIntentions resource, so an existing resource is changed and not replaced. */
+async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Partial<CallHop>> {
+  const { settings, tools } = context
+  const isQualified = settings.injection.qualifiedNames
+  // A resolver may have redirected the call, and the intention must name the service that answers.
+  const service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? context.destination.service
+  const to = resourceName({ ...context.destination, service }, settings)
+  const from = resourceName(context.source, settings)
+  const names = (given: { readonly name?: string; readonly namespace?: string }, owner: KubeObject, end: typeof to) =>
+    foldCase(given.name ?? '') === foldCase(end.name) &&
+    (!isQualified || (given.namespace || owner.metadata.namespace) === end.namespace)
+  const all = await listIfAllowed<ServiceIntentions>(tools, RESOURCE, ...ALL_NAMESPACES)
+  const existing = all.find((each) => names(each.spec?.destination ?? {}, each, to))
+  const source = { name: from.name, ...(isQualified ? { namespace: from.namespace } : {}), action: 'allow' }
+  if (existing !== undefined) {
+    const { name, namespace = '' } = existing.metadata
+    const object = [RESOURCE, name, '--namespace', namespace]
+    const sources = existing.spec?.sources ?? []
+    if (sources.length === 0 || sources.some((each) => names(each, existing, from))) {
+      const Hint = `change the source "${from.name}" in the ServiceIntentions ${namespace}/${name}`
+      return { Hint, Command: kubectlLine(tools, 'edit', ...object) }
+    }
+    const patch = JSON.stringify([{ op: 'add', path: '/spec/sources/-', value: source }])
+    return {
+      Hint: `add ${from.name} to the sources of the ServiceIntentions ${namespace}/${name}`,
+      Command: kubectlLine(tools, 'patch', ...object, '--type', 'json', '--patch', patch),
+    }
+  }
+  // The entry exists, but belongs to a resource in another cluster or was written through the API.
+  if (hop.Text.includes(` to "${service}"`)) return {}
+  const resource = {
+    ...{ apiVersion: `${GROUP}/v1alpha1`, kind: 'ServiceIntentions', metadata: to },
+    spec: { destination: { name: to.name }, sources: [source] },
+  }
+  return {
+    Hint: `create a ServiceIntentions resource in namespace ${to.namespace}; if another cluster has one for ${to.name}, add the source there`,
+    Command: `echo ${shellWord(JSON.stringify(resource))} | ${kubectlLine(tools, 'create', '--filename', '-')}`,
+  }
+}

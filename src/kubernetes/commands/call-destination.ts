@@ -1,0 +1,160 @@
+/**
+ * Resolves the name that a pod dials to the mesh services that can answer, with the controller's model. No I/O.
+ */
+import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { meshServiceName, namingOf } from '../definitions/naming.ts'
+import type { ClusterModel } from '../registration/cluster-model.ts'
+import type { PodPlan } from '../registration/pod-plan.ts'
+import { isHeadless, isIgnored } from '../registration/service-index.ts'
+import { tcpPortsOf } from '../registration/service-ports.ts'
+import { keyOf, type SelectingService } from '../registration/trimmed-objects.ts'
+import type { CallHop } from './call-advice.ts'
+
+/** One reading of a dialed name. */
+export interface DialedName {
+  readonly namespace: string
+  readonly name: string
+  /** A pod of a headless Service; empty for the whole Service. */
+  readonly host: string
+}
+
+export interface DialedAddress {
+  /** The address without its port. */
+  readonly text: string
+  /** A number or a name; empty for the Service's main port. */
+  readonly port: string
+  /** In the order of a pod's DNS search path: `a.b` is the pod `a` of the Service `b`, or else `a` in namespace `b`. */
+  readonly readings: readonly DialedName[]
+}
+
+/** Parses `[namespace/]name[:port]` and `[pod.]name[.namespace[.svc[.domain]]][:port]`. */
+export function parseDialedAddress(address: string, ownNamespace: string): DialedAddress {
+  const [, text = address, port = ''] = /^(.+):([a-z0-9-]+)$/.exec(address) ?? []
+  const reading = (namespace: string, name: string, host = '') => ({ namespace, name, host })
+  const [, inNamespace, named] = /^([a-z0-9-]+)\/([^/]+)$/.exec(text) ?? []
+  if (inNamespace && named) return { text, port, readings: [reading(inNamespace, named)] }
+  const [, short = text, suffix] = /^([^.]+\.[^.]+(?:\.[^.]+)?)(\.svc(?:\..*)?)$/.exec(text) ?? []
+  const [a = '', b, c, ...more] = short.split('.')
+  if (!/^[a-z0-9-]+(?:\.[a-z0-9-]+)*$/.test(short) || more.length > 0 || b === undefined)
+    return { text, port, readings: [reading(ownNamespace, text)] }
+  if (c !== undefined) return { text, port, readings: [reading(c, b, a)] }
+  return { text, port, readings: [...(suffix ? [] : [reading(ownNamespace, b, a)]), reading(b, a)] }
+}
+
+export interface Destination {
+  /** The Kubernetes namespace in which the service's resources belong. */
+  readonly namespace: string
+  /** The call works if it works to any of these mesh services. Empty if `hops` end the diagnosis. */
+  readonly services: readonly string[]
+  /** What the Kubernetes Service contributes to the diagnosis. */
+  readonly hops: readonly CallHop[]
+  /** The dialed port, if it is not the main port and carries plain TCP. */
+  readonly tcpPort?: number
+  /** The dialed port's `appProtocol`, if it is an L7 protocol. */
+  readonly appProtocol?: string
+}
+
+export interface DestinationContext {
+  readonly settings: ControllerSettings
+  readonly model: ClusterModel
+  /** The plans of the pods in the namespaces of the readings. */
+  readonly plans: readonly PodPlan[]
+}
+
+const hop = (State: string, Text: string, Hint = ''): CallHop => ({ Name: 'service', State, Text, Hint, Command: '' })
+
+/** The mesh service for a name that no Kubernetes Service of this cluster has. */
+export function destinationByName({ text, readings }: DialedAddress, settings: ControllerSettings): Destination {
+  const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
+  const naming = namingOf(settings)
+  const isFlat = naming.mode === 'flat' || naming.mode === 'prepare'
+  // A flat service's own name may contain dots, and a qualified name is taken as it is.
+  if (text.includes(NAMESPACE_SEPARATOR) || (naming.mode === 'flat' && !text.includes('/')))
+    return { namespace: readings[0]?.namespace ?? namespace, services: [text], hops: [] }
+  return { namespace, services: [isFlat ? name : meshServiceName(namespace, name, naming)], hops: [] }
+}
+
+/** Follows a dialed address through the cluster's Services. */
+export function destinationOf(address: DialedAddress, context: DestinationContext): Destination {
+  for (const reading of address.readings) {
+    const service = context.model.services.get(`${reading.namespace}/${reading.name}`)
+    if (service !== undefined && (reading.host === '' || isHeadless(service)))
+      return throughService(service, reading.host, address, context)
+  }
+  return destinationByName(address, context.settings)
+}
+
+function throughService(
+  service: SelectingService,
+  host: string,
+  address: DialedAddress,
+  { settings, model, plans }: DestinationContext,
+): Destination {
+  const { namespace = '', name } = service.metadata
+  const key = keyOf(service)
+  const ends = (last: CallHop): Destination => ({ namespace, services: [], hops: [last] })
+  const { records, isServedOutside } = model.outcomeOf(key)
+  const isOwn = (each: { readonly service: SelectingService }) => keyOf(each.service) === key
+  const members = plans.filter(({ instances }) => instances.some(({ memberships }) => memberships.some(isOwn)))
+  if (isIgnored(service) || isServedOutside) {
+    const byName = destinationByName(address, settings)
+    // Pods without transparent proxy belong to no Service in the mesh, but upstreams reach them by name.
+    const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
+    if (isInMesh && members.length === 0) return byName
+    const why = isIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
+    const Hint = 'the call passes without mTLS and intentions, unless the Mesh resource sets meshDestinationsOnly'
+    return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
+  }
+  const prefersFlat = !settings.injection.qualifiedNames || settings.injection.nameMigration === 'prepare'
+  const record =
+    records.find(({ ClusterIPs }) => ClusterIPs?.length) ??
+    records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs !== prefersFlat) ??
+    records[0]
+  if (isHeadless(service) && members.length > 0 && !records.some(({ DialedDirectly }) => DialedDirectly)) {
+    const text = `the pods of the headless Service ${key} exclude inbound ports, so callers dial them without the mesh`
+    return ends(
+      hop('unknown', text, 'only the excluded ports accept such calls; call a Service with a ClusterIP instead'),
+    )
+  }
+  if (record === undefined) return { ...destinationByName(address, settings), namespace }
+
+  const dialed = members.filter(
+    ({ pod: { spec } }) => host === '' || (spec.hostname === host && spec.subdomain === name),
+  )
+  if (host !== '' && dialed.length === 0)
+    return ends(hop('broken', `the headless Service ${key} has no pod "${host}" in the mesh`))
+  const ports = record.Ports ?? []
+  const routes = dialed.flatMap(({ instances }) =>
+    instances.flatMap(({ memberships }) => memberships.filter(isOwn).flatMap((each) => each.routes)),
+  )
+  const named = tcpPortsOf(service).find((each) => each.name === address.port)?.port
+  const main = ports.find(({ Default }) => Default)?.Port
+  const number = address.port === '' ? main : (named ?? Number(address.port))
+  const port = ports.find(({ Port }) => Port === number)
+  const target = isHeadless(service) ? number : routes.find((route) => route.port === number)?.target
+  // A caller that dials a pod's IP may do so as any of the pod's services that has the port.
+  const sharing = dialed
+    .flatMap(({ instances }) => (isHeadless(service) ? instances : []))
+    .filter(({ memberships }) =>
+      memberships.some((each) => each.isDialedDirectly && each.routes.some((route) => route.target === target)),
+    )
+    .map((instance) => instance.name)
+  const hasPort = port !== undefined || address.port === '' || (record.AnyPort && !Number.isNaN(number))
+  if (!hasPort && sharing.length === 0) {
+    const Hint = `dial one of its TCP ports (${ports.map(({ Port }) => Port).join(', ')}), or add the port to the Service`
+    return ends(hop('broken', `the Service ${key} has no port ${address.port}`, Hint))
+  }
+  const listed = routes.filter((route) => route.port === number)
+  if (listed.length > 0 && listed.every((route) => route.target === 0)) {
+    const Hint = "give the container's port the name in the Service's targetPort"
+    return ends(hop('broken', `no pod of the Service ${key} has the target of port ${number}`, Hint))
+  }
+  const services = [...new Set([...(hasPort ? [record.Service] : []), ...sharing])]
+  const what = `${isHeadless(service) ? 'the headless Service' : 'the Service'} ${key}`
+  const text = `${number === undefined ? '' : `port ${number} of `}${what} leads to ${services.join(' or ')}`
+  const appProtocol = port?.Protocol === 'tcp' ? '' : (port?.Protocol ?? '')
+  const hops = [hop('works', target ? `${text}, on port ${target} of ${host || 'its pods'}` : text)]
+  if (appProtocol !== '') return { namespace, services, hops, appProtocol }
+  return { namespace, services, hops, ...(port?.Default === false ? { tcpPort: port.Port } : {}) }
+}
