@@ -2,12 +2,20 @@
  * Diagnoses the intention hop: whether the source service is allowed, which intention decides, and how to allow the
  * call.
  */
-import { isWildcardName } from '#base'
+import { foldCase, isWildcardName } from '#base'
 import type { Intention } from '#codec'
-import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'
-import { failedQueryHop } from './diagnose-service.ts'
+import {
+  authorizeRequest,
+  evaluateIntentions,
+  intentionRules,
+  isL7Protocol,
+  POD_MANAGED_BY,
+  serviceSpiffeId,
+} from '#mesh'
+import { failedQueryHop, registrationOf } from './diagnose-service.ts'
 import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
+import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
@@ -31,6 +39,10 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   }
   const { intention } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow: false })
   if (!intention) {
+    if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
+      const text = `${source} has no route to itself: the default policy does not make a service its own upstream`
+      return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
+    }
     if (isAllowed.value) return works('intention', `no intention matches this call, and the default policy allows it`)
     const text = `no intention allows ${source} to call ${name}`
     return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
@@ -61,6 +73,14 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
     ? 'some requests are allowed only with a JWT'
     : 'a different request may be allowed: try -method and -path'
   return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
+}
+
+/** Whether a transparent sidecar outside Kubernetes calls its own service without an explicit upstream. */
+function needsIntentionToItself({ question, caller }: CallFacts, datacenter: string): boolean {
+  if (foldCase(question.source) !== foldCase(question.destination) || datacenter !== question.datacenter) return false
+  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(registrationOf)
+  if (sidecars.some(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)) return false
+  return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
 }
 
 const protocolOf = ({ chain }: CallFacts): string => valueOr(chain, undefined)?.Protocol ?? 'tcp'

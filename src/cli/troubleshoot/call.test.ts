@@ -142,3 +142,16 @@ test('the first line names the broken hop of a call, followed by the command tha
   const { status, stdout } = await run('troubleshoot call web api -path /public -format=json')
   assert.deepEqual([status, JSON.parse(stdout).Verdict], [0, 'works'])
 })
+
+test('a transparent sidecar on a machine needs an intention to call its own service', async (context) => {
+  const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const run = terminalOf(server)
+  const body = { Name: 'db', Port: 80, Connect: { SidecarService: { Proxy: { Mode: 'transparent' } } } }
+  await server.client.expect('PUT', '/v1/agent/service/register', { body })
+  const traced = async () => (await run('troubleshoot call db db')).stdout
+  await eventually('the route is missing', async () =>
+    /no route to itself.*\n.*create -allow db db/.test(await traced()),
+  )
+  await run('intention create -allow db db')
+  assert.doesNotMatch(await traced(), /no route to itself/)
+})
