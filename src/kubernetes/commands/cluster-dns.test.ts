@@ -11,6 +11,7 @@ import {
   removeDomainForwarding,
   removeServerBlock,
 } from './cluster-dns.ts'
+import { cacheNotes } from './node-local-dns.ts'
 
 const COREFILE = `.:53 {
     errors
@@ -182,7 +183,7 @@ test('a CoreDNS that cannot verify stale answers serves none', async () => {
   }
 })
 
-test('a NodeLocal DNSCache that bypasses the forwarding is reported', async () => {
+test('a NodeLocal DNSCache that bypasses the forwarding and has no bind address is reported', async () => {
   const block = (zone: string, to: string) => `${zone}:53 {\n    forward . ${to} {\n        force_tcp\n    }\n}\n`
   const cache = (more: string) => ({ Corefile: block('cluster.local', '10.0.0.10') + more })
   const usual = block('.', '__PILLAR__UPSTREAM__SERVERS__')
@@ -203,4 +204,47 @@ test('a NodeLocal DNSCache that bypasses the forwarding is reported', async () =
   bypassed.maps['node-local-dns'] = cache(block('.', '10.96.0.10 192.0.2.53'))
   assert.equal(await isForwarded(HERE, bypassed), false)
   assert.equal(await forwardDomain(HERE, cluster({ 'kube-dns': {}, 'node-local-dns': cache(usual) })), true)
+})
+
+const CACHE = `cluster.local:53 {
+    reload
+    bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__
+    forward . __PILLAR__CLUSTER__DNS__
+}
+.:53 {
+    bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__
+    forward . __PILLAR__UPSTREAM__SERVERS__
+}
+`
+
+test('NodeLocal DNSCache gets a block on its own addresses, which follows the Service and is removed cleanly', async () => {
+  const maps = { coredns: { Corefile: COREFILE }, 'node-local-dns': { Corefile: CACHE } }
+  const tools = cluster(structuredClone(maps))
+  const cached = () => tools.maps['node-local-dns']?.['Corefile'] ?? ''
+  assert.deepEqual([await forwardDomain(HERE, tools), await forwardDomain(HERE, tools)], [true, false])
+  assert.match(cached(), /^consul:53 \{\n.*\n {4}bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n/m)
+  await forwardDomain({ ...HERE, address: '10.0.0.10' }, tools)
+  assert.deepEqual(cached().match(/10\.0\.0\.\d+/g), ['10.0.0.10'])
+  assert.deepEqual(cacheNotes('cache', cached(), {}, HERE), [])
+  const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
+  assert.match(cacheNotes('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
+  assert.match(cacheNotes('cache', cached().replace('reload', ''), {}, HERE).join(), /restart its DaemonSet/)
+  assert.equal(await removeDomainForwarding('consul', tools), true)
+  assert.deepEqual(tools.maps, maps)
+
+  await forwardDomain(HERE, tools)
+  tools.maps['node-local-dns'] = { Corefile: CACHE }
+  assert.match((await forwardingProblem(HERE, tools))?.hint ?? '', /^hanse k8s dns; if an add-on manager reverts/)
+})
+
+test('NodeLocal DNSCache is not edited if it might then load the zone twice', async () => {
+  const cases: readonly Record<string, Data>[] = [
+    { 'node-local-dns': { Corefile: `${CACHE}import /etc/extra/*\n` } },
+    { 'node-local-dns': { Corefile: CACHE }, 'kube-dns': { stubDomains: '{"Consul.":["10.0.0.8"]}' } },
+  ]
+  for (const maps of cases) {
+    const tools = cluster({ coredns: { Corefile: COREFILE }, ...structuredClone(maps) })
+    await assert.rejects(forwardDomain(HERE, tools), { code: 'DNS_NODE_LOCAL' })
+    assert.deepEqual(tools.maps['node-local-dns'], maps['node-local-dns'])
+  }
 })

@@ -3,7 +3,8 @@
  * resolve mesh names.
  *
  * Three setups are supported: the CoreDNS Corefile; the `coredns-custom` ConfigMap, if a cloud provider manages the
- * Corefile; and kube-dns stub domains. Every pod depends on cluster DNS, so any change that might break it is rejected.
+ * Corefile; and kube-dns stub domains. NodeLocal DNSCache gets a block too. Every pod depends on cluster DNS, so any
+ * change that might break it is rejected.
  */
 import { messageOf } from '#base'
 import type { Service } from '../api/resources.ts'
@@ -11,15 +12,14 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
-import { argumentsOf, blockFor, matchesFile, parseCorefile, zoneOf } from './corefile.ts'
+import { matchesFile, parseCorefile, zoneOf } from './corefile.ts'
+import { cacheCorefile, cacheNotes, NODE_LOCAL_CONFIG_MAPS } from './node-local-dns.ts'
 import { installedRelease } from './releases.ts'
 
 export { addServerBlock, type ForwardedDomain, removeServerBlock }
 
 const NAMESPACE = 'kube-system'
 const CUSTOM_CONFIG_MAP = 'coredns-custom'
-/** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
-const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
 /** Common names of the cluster DNS Service. */
 const DNS_SERVICES = ['kube-dns', 'kube-dns-upstream', 'coredns']
 /** Annotation on the kube-dns ConfigMap that records the stub domains written by Hanse, since JSON has no comments. */
@@ -28,7 +28,11 @@ const STUB_DOMAINS_ANNOTATION = 'hanse/stub-domains'
 type Tools = Pick<ClusterTools, 'get' | 'kubectl'>
 
 interface ConfigMap {
-  readonly metadata?: { readonly resourceVersion?: string; readonly annotations?: Readonly<Record<string, string>> }
+  readonly metadata?: {
+    readonly resourceVersion?: string
+    readonly labels?: Readonly<Record<string, string>>
+    readonly annotations?: Readonly<Record<string, string>>
+  }
   readonly data?: Readonly<Record<string, string>>
 }
 
@@ -202,45 +206,29 @@ async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
   return changes.length > 0
 }
 
-/** Strips the default scheme and port from a `forward` upstream. */
-const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:\[(.*)\]|([^:]*))(?::53)?$/, '$1$2')
-
 async function clusterIpOf(service: string, tools: Tools): Promise<string | undefined> {
   const found = await tools.get<Service>(['service', service, '--namespace', NAMESPACE]).catch(() => undefined)
   return found?.spec?.clusterIP
 }
 
-/**
- * Detects a NodeLocal DNSCache that would not forward queries for the domain to the Hanse servers, and returns the name
- * of its ConfigMap.
- *
- * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
- * The cache also honors kube-dns stub domains. If an operator has added a rule for the domain, that rule is assumed to
- * work, because it may point to a load balancer or another resolver.
- */
-async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
-  for (const name of NODE_LOCAL_CONFIG_MAPS) {
-    const text = textOf(await fileIfAllowed(name, 'Corefile', tools))
-    if (text === undefined) continue
-    const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools)))
-    if (String(stubs?.[domain]) === address) continue
-    const blocks = parseCorefile(text)?.blocks ?? []
-    const root = blockFor('.', blocks)
-    const labels = zoneOf(domain).split('.')
-    const zones = labels.map((_, at) => labels.slice(at).join('.'))
-    const hasOwnRule =
-      zones.some((zone) => blockFor(zone, blocks) !== undefined) ||
-      root?.directives.some(([plugin, from = '']) => plugin === 'forward' && zones.includes(zoneOf(from)))
-    if (hasOwnRule) continue
-    const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1).map(hostOf) ?? []
-    const reaching = [
-      ...[address, '__PILLAR__CLUSTER__DNS__', ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
-      ...(await Promise.all(DNS_SERVICES.map((service) => clusterIpOf(service, tools)))),
-    ]
-    const upstreams = upstreamsOf('.')
-    if (upstreams.length === 0 || !upstreams.every((each) => reaching.includes(each))) return name
-  }
-  return undefined
+/** The Corefiles of NodeLocal DNSCache; empty if the cluster has none, or the user may not read them. */
+async function cacheFiles(tools: Tools): Promise<readonly File[]> {
+  const files = await Promise.all(NODE_LOCAL_CONFIG_MAPS.map((name) => fileIfAllowed(name, 'Corefile', tools)))
+  return files.filter((file) => textOf(file) !== undefined)
+}
+
+/** @throws DNS_NODE_LOCAL if a cache would bypass the forwarding, and cannot be edited safely */
+async function cacheEdits(forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
+  const files = await cacheFiles(tools)
+  if (files.length === 0) return []
+  const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools))) ?? {}
+  const [, stub] = Object.entries(stubs).find(([name]) => zoneOf(name) === zoneOf(forwarded.domain)) ?? []
+  const clusterDns = await Promise.all(DNS_SERVICES.map((service) => clusterIpOf(service, tools)))
+  return files.map((file) => {
+    const text = cacheCorefile(textOf(file) ?? '', forwarded, { clusterDns, stub })
+    if (text === undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap: file.configMap })
+    return { ...file, text }
+  })
 }
 
 /**
@@ -251,11 +239,17 @@ async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools
  */
 export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
   const isChanged = await apply(await editsFor(forwarded, tools), tools)
-  // Ignore errors from this check: forwarding is already configured, and the user may have access only to the CoreDNS
-  // ConfigMaps.
-  const configMap = await bypassingCache(forwarded, tools).catch(() => undefined)
-  if (configMap !== undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
-  return isChanged
+  // Ignore failed reads: forwarding is already configured, and the user may have access only to the CoreDNS ConfigMaps.
+  const edits = await cacheEdits(forwarded, tools).catch((error: unknown) => {
+    if (kubernetesError.is(error, 'DNS_NODE_LOCAL')) throw error
+    return []
+  })
+  for (const edit of edits) {
+    await apply([edit], tools).catch((error: unknown) => {
+      throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap: edit.configMap }, error)
+    })
+  }
+  return isChanged || edits.some(isChange)
 }
 
 /**
@@ -266,6 +260,12 @@ export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): P
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function removeDomainForwarding(domain: string, tools: Tools, address?: string): Promise<boolean> {
+  const isChanged = await removeFromClusterDns(domain, tools, address)
+  const edits = (await cacheFiles(tools)).map((file) => withoutBlock(file, domain))
+  return (await apply(edits, tools)) || isChanged
+}
+
+async function removeFromClusterDns(domain: string, tools: Tools, address: string | undefined): Promise<boolean> {
   const main = await fileOf('coredns', 'Corefile', tools)
   if (textOf(main) !== undefined) {
     const { custom } = await customFileOf(main, domain, tools)
@@ -301,10 +301,15 @@ export async function forwardingProblem(
     const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers while the servers are up`
     return isOutdated ? { text, hint } : missing
   }
-  const configMap = await bypassingCache(forwarded, tools)
-  if (configMap === undefined) return undefined
-  const bypassed = kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
-  return { text: bypassed.message, hint: bypassed.hint ?? hint }
+  try {
+    const configMap = (await cacheEdits(forwarded, tools)).find(isChange)?.configMap
+    if (configMap === undefined) return undefined
+    const { message: text, hint: byHand } = kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
+    return { text, hint: `${hint}; if an add-on manager reverts the change, make it in the add-on's source: ${byHand}` }
+  } catch (error) {
+    if (!kubernetesError.is(error, 'DNS_NODE_LOCAL')) throw error
+    return { text: error.message, hint: error.hint ?? hint }
+  }
 }
 
 /**
@@ -319,13 +324,20 @@ export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Pro
  * Configures cluster DNS so that pods can resolve the mesh DNS names of the datacenter that runs in this cluster.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
+ * @returns the domain, and what the operator still has to do
  * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()
  */
-export async function configureClusterDns(release: string | undefined, tools: ClusterTools): Promise<ForwardedDomain> {
+export async function configureClusterDns(
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<ForwardedDomain & { readonly notes: readonly string[] }> {
   const settings = await installedRelease(release, tools)
   const forwarded = await domainOf(settings, tools)
   await forwardDomain(forwarded, tools)
-  return forwarded
+  const notes = (await cacheFiles(tools).catch(() => [])).flatMap((file) =>
+    cacheNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, forwarded),
+  )
+  return { ...forwarded, notes }
 }
 
 /**

@@ -111,9 +111,10 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
   for (const { tools } of [primary, secondary]) {
     // Not fatal: upstreams that do not use DNS still work.
-    await configureClusterDns(options.release, tools).catch((error: unknown) =>
-      print(`   ${tools.name}: ${messageOf(error)}`),
-    )
+    const { notes } = await configureClusterDns(options.release, tools).catch((error: unknown) => ({
+      notes: [messageOf(error)],
+    }))
+    for (const note of notes) print(`   ${tools.name}: ${note}`)
   }
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }

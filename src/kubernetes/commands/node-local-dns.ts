@@ -1,0 +1,79 @@
+/**
+ * Makes NodeLocal DNSCache forward a domain to the Hanse servers. No I/O.
+ *
+ * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
+ * Source: https://kubernetes.io/docs/tasks/administer-cluster/nodelocaldns/
+ */
+import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
+import { argumentsOf, blockFor, parseCorefile, zoneOf } from './corefile.ts'
+
+/** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
+export const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
+
+export interface CacheContext {
+  /** The IPs of the cluster DNS Services. */
+  readonly clusterDns: readonly (string | undefined)[]
+  /** The domain's entry in the kube-dns stub domains, for which the cache generates a block of its own. */
+  readonly stub: unknown
+}
+
+/** Strips the default scheme and port from a `forward` upstream. */
+const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:\[(.*)\]|([^:]*))(?::53)?$/, '$1$2')
+
+/**
+ * Returns the Corefile with which the cache resolves the domain. If an operator has added a rule for the domain, that
+ * rule is assumed to work, because it may point to a load balancer or another resolver.
+ *
+ * @returns undefined if adding a block is unsafe: a zone that is loaded twice would stop DNS on every node
+ */
+export function cacheCorefile(
+  corefile: string,
+  forwarded: ForwardedDomain,
+  { clusterDns, stub }: CacheContext,
+): string | undefined {
+  const { domain, address } = forwarded
+  const others = removeServerBlock(corefile, domain)
+  if (stub !== undefined) return String(stub) === address ? others : undefined
+  const parsed = parseCorefile(others)
+  if (parsed === undefined) return undefined
+  const { blocks, imports } = parsed
+  const root = blockFor('.', blocks)
+  const labels = zoneOf(domain).split('.')
+  const zones = labels.map((_, at) => labels.slice(at).join('.'))
+  const hasOwnRule =
+    zones.some((zone) => blockFor(zone, blocks) !== undefined) ||
+    root?.directives.some(([plugin, from = '']) => plugin === 'forward' && zones.includes(zoneOf(from)))
+  const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1).map(hostOf) ?? []
+  const reaching = [
+    ...[address, '__PILLAR__CLUSTER__DNS__', ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
+    ...clusterDns,
+  ]
+  const upstreams = upstreamsOf('.')
+  if (hasOwnRule || (upstreams.length > 0 && upstreams.every((each) => reaching.includes(each)))) return others
+  // The cache uses the node's network, where a block without the root zone's "bind" would take port 53 from the node.
+  if (argumentsOf('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
+  // The cache's image tag does not tell its CoreDNS version, so the block uses no option that an old version rejects.
+  return addServerBlock(corefile, forwarded, { canVerify: false })
+}
+
+/** What the operator still has to do so that the cache loads the block, and keeps it. */
+export function cacheNotes(
+  configMap: string,
+  corefile: string,
+  labels: Readonly<Record<string, string>>,
+  { domain }: ForwardedDomain,
+): readonly string[] {
+  if (removeServerBlock(corefile, domain) === corefile) return []
+  const notes: string[] = []
+  // The upstream manifest has the add-on manager's label even if it is applied by hand, so the label proves nothing.
+  const isReconciled = labels['addonmanager.kubernetes.io/mode'] === 'Reconcile'
+  const manager = isReconciled ? 'an add-on manager' : labels['app.kubernetes.io/managed-by']
+  if (manager !== undefined) {
+    notes.push(
+      `The labels of ConfigMap "${configMap}" say that ${manager} maintains it, which would revert the change. If so, copy the block for "${domain}" into the manifest or the values that NodeLocal DNSCache is installed from. "hanse k8s status" warns if the block is gone.`,
+    )
+  }
+  if (!parseCorefile(corefile)?.blocks.some((block) => argumentsOf('reload', block) !== undefined))
+    notes.push('NodeLocal DNSCache does not reload its Corefile: restart its DaemonSet in namespace "kube-system".')
+  return notes
+}
