@@ -274,6 +274,12 @@ function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datac
   if (foreign.length > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${foreign.length} other names` })
 }
 
+/**
+ * The only non-ASCII character whose lower case is an ASCII letter. ACLs take it for `k`, but Envoy sees its
+ * percent-encoding, and so would apply the intentions of another service, namespace or datacenter.
+ */
+const KELVIN_SIGN = '\u212a'
+
 function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string, uri: string): void {
   // An agent that requests its first certificate does not know the trust domain yet, so the trust domain in its CSR is
   // replaced with the real trust domain.
@@ -285,6 +291,9 @@ function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string
   }
   const foreign = id.partition !== 'default' || (id.kind === 'service' && id.namespace !== 'default')
   if (foreign) throw caError('CA_CSR_NAMESPACE', { uri })
+  if ([id.datacenter, id.kind === 'service' ? id.service : ''].some((name) => name.includes(KELVIN_SIGN))) {
+    throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'it has the Kelvin sign in place of the letter K' })
+  }
 }
 
 export function replyOk(requestId: number, value: IssuedCert | string | true): CAEffect {
