@@ -23,13 +23,19 @@ export const isWildcardName = (name: string): boolean => name === '*' || isNames
 export const nameBreadth = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
 
 /**
+ * Returns the namespace whose wildcard matches a name. The bare prefix `prod_` counts as a name in `prod`: an ACL rule
+ * for that prefix grants its certificate, which must neither escape `prod_*` nor match `default_*`.
+ */
+export const intentionNamespace = (name: string): string => splitQualifiedName(`${name}*`).namespace
+
+/**
  * Returns the case-folded names that match everything that `name` matches, most specific first. For `prod_api`, these
  * are `prod_api`, `prod_*` and `*`.
  */
 export function coveringNames(name: string): readonly string[] {
   if (name === '*') return [name]
   const folded = foldCase(name)
-  const wildcard = namespaceWildcard(splitQualifiedName(folded).namespace)
+  const wildcard = namespaceWildcard(intentionNamespace(folded))
   return folded === wildcard ? [wildcard, '*'] : [folded, wildcard, '*']
 }
 

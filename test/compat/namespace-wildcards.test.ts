@@ -26,6 +26,7 @@ test('at L7, a service outranks its namespace, which outranks *, and the destina
   await world.intend([{ Name: 'prod_*', Permissions }, deny('prod_job')])
   const expected = {
     ...{ prod_web: 200, PROD_web: 200, prod_job: 403, prods_web: 403, test_web: 200, test_job: 403, other_web: 200 },
+    ...{ test_: 403, other_: 200 },
     ...{ web: 200, job: 403, prod: 200, 'a.b_web': 200, [`${'a'.repeat(63)}_b`]: 403, [`${'a'.repeat(64)}_b`]: 200 },
   }
   for (const to of world.inbound) {

@@ -25,17 +25,16 @@ export function intentionRules(trustDomain: string, intentions: readonly Intenti
 const ANY_NAME = '[^/]+'
 
 /**
- * Regex for the names that contain `_` but are not qualified: nothing follows the first `_`, or what precedes it
- * cannot be the name of a namespace. Mirrors `splitQualifiedName()`; RE2 cannot negate a regex.
+ * Regex for the names that contain `_` but are not qualified: what precedes the first `_` cannot be the name of a
+ * namespace. Mirrors `intentionNamespace()`; RE2 cannot negate a regex.
  */
-export const MALFORMED_QUALIFIED_NAME =
-  '[^/_]*_|(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
+export const MALFORMED_QUALIFIED_NAME = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
 
 /** Returns the regex for the services of a namespace wildcard, or undefined for any other source. */
 function namespaceRegex(source: string): string | undefined {
   const namespace = wildcardNamespace(source)
   if (namespace === undefined) return undefined
-  const qualified = `${namespace}_${ANY_NAME}`
+  const qualified = `${namespace}_[^/]*`
   return `(?i:${namespace === DEFAULT_NAMESPACE ? `[^/_]+|${qualified}|${MALFORMED_QUALIFIED_NAME}` : qualified})`
 }
 

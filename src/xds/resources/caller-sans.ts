@@ -5,7 +5,7 @@
  * protocol would send its greeting to any client. Denied services are therefore rejected earlier, in the handshake. A
  * service whose name has unusual characters passes the handshake and is evaluated by RBAC.
  */
-import { DEFAULT_NAMESPACE, isNamespaceWildcard, namespaceWildcard, splitQualifiedName } from '#base'
+import { DEFAULT_NAMESPACE, intentionNamespace, isNamespaceWildcard, namespaceWildcard } from '#base'
 import { CallerMatrix, type CallerPolicy, MALFORMED_QUALIFIED_NAME, OTHER_CALLERS } from '#mesh'
 import type { SubjectNames } from './tls.ts'
 
@@ -62,18 +62,18 @@ function servicesByNamespace(callers: CallerMatrix, datacenter: string): string 
   const sources = [...callers.services].filter((name) => name !== OTHER_CALLERS)
   const named = sources.filter((name) => !isNamespaceWildcard(name))
   const denied = named.filter((name) => !allows(name) && URI_SAFE_NAME.test(name))
-  const namespaces = [...new Set([DEFAULT_NAMESPACE, ...sources.map((name) => splitQualifiedName(name).namespace)])]
+  const namespaces = [...new Set([DEFAULT_NAMESPACE, ...sources.map(intentionNamespace)])]
   const inNamespace = (namespace: string) => {
     const prefix = `${namespace}_`
     const names = denied.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
-    return `${quoted(prefix)}${allBut(['', ...names])}`
+    return `${quoted(prefix)}${allBut(names)}`
   }
   const unqualified = denied.filter((name) => !name.includes('_'))
   return [
     oneOf(named.filter(allows)),
     ...namespaces.filter((namespace) => allows(namespaceWildcard(namespace))).map(inNamespace),
     ...(allows(namespaceWildcard(DEFAULT_NAMESPACE)) ? [allBut(unqualified, '_'), MALFORMED_QUALIFIED_NAME] : []),
-    ...(allows(OTHER_CALLERS) ? [`${allBut(namespaces, '_')}_[^/]+`] : []),
+    ...(allows(OTHER_CALLERS) ? [`${allBut(namespaces, '_')}_${ANY}`] : []),
   ]
     .filter((regex) => regex !== '')
     .join('|')

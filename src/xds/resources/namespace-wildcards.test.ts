@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom, splitQualifiedName } from '#base'
+import { type Random, seededRandom } from '#base'
 import {
   any,
   type ConfigEntry,
@@ -43,14 +43,16 @@ import type { Filter, HttpFilter } from './kinds.ts'
 import { matchesString, passes } from './testing/access-fixture.ts'
 
 const TRUST_DOMAIN = 't.consul'
-const SOURCES = ['*', 'prod_*', 'Pro_*', 'default_*', 'prod_web', 'pro_web', 'test_web', 'web', 'default_web']
+const SOURCES = ['*', 'prod_*', 'Pro_*', 'default_*', 'prod_web', 'pro_web', 'test_web', 'web', 'default_web', 'test_']
 const DESTINATIONS = ['*', 'PROD_*', 'default_*', 'prod_api', 'api']
 const CALLED = ['prod_api', 'Prod_db', 'api', 'db', 'test_api']
 /** Names that contain `_` but are in the `default` namespace. */
-const UNUSUAL = ['_web', 'prod_', 'a.b_web', '-a_web', 'prod-_web', `${'a'.repeat(64)}_web`, 'é_web']
+const UNUSUAL = ['_web', '_', 'a.b_web', '-a_web', 'prod-_web', `${'a'.repeat(64)}_web`, 'é_web']
 const CALLERS = [
   ...['prod_web', 'PROD_Web', 'prod_job', 'prod_web_2', 'pro_web', 'pro_job', 'test_web', 'test_job', 'prods_web'],
   ...['web', 'job', 'prod', 'default_web', 'default_job', `${'a'.repeat(63)}_web`, ...UNUSUAL],
+  // An ACL rule for a namespace's prefix also grants the certificate for the prefix itself.
+  ...['prod_', 'pro_', 'test_', 'prods_', 'default_'],
 ].flatMap((name) => ['dc1', 'dc2'].map((datacenter) => ({ name, datacenter })))
 type Caller = (typeof CALLERS)[number]
 
@@ -84,7 +86,8 @@ type Outcome = 'allow' | 'deny' | 'by path' | 'by JWT'
 
 /** The documented order, written as loops: destination, then source, then source datacenter. */
 function reference(entries: readonly ServiceIntentions[], from: Caller, to: string, byDefault: boolean): Outcome {
-  const forms = (name: string) => [name, `${splitQualifiedName(name).namespace}_*`, '*'].map((x) => x.toLowerCase())
+  const prefixOf = (name: string) => (UNUSUAL.includes(name) ? undefined : /^\w*?_/.exec(name)?.[0]) ?? 'default_'
+  const forms = (name: string) => [name, `${prefixOf(name)}*`, '*'].map((x) => x.toLowerCase())
   for (const destination of forms(to)) {
     const entry = entries.find(({ Name }) => Name.toLowerCase() === destination)
     for (const source of forms(from.name)) {
