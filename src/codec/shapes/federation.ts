@@ -28,8 +28,8 @@ export const FederationState = struct('FederationState', {
    */
   Services: wireOnly(wireOmitEmpty(list(string))),
   /**
-   * Hanse extension: the ports and pods of the Kubernetes Services among `Services`. Pods are not listed in `Services`,
-   * where an earlier release would take them for services.
+   * Hanse extension: the ports and pods of Kubernetes Services. `Services` lists neither pods nor the Services with
+   * named ports, because an earlier release would take the pods for services and send all ports to one.
    */
   KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
   ...raftIndex,

@@ -167,9 +167,9 @@ test("another datacenter's valid records give its pods virtual IPs and its servi
   const KubernetesServices = [
     { Service: 'prod_redis', Ports: PORTS, Hosts: ['redis-0'] },
     { Service: 'invalid', Hosts: ['a?dc=dc3'] },
-    { Service: 'unlisted', Hosts: ['a'] },
+    { Service: 'unreadable', Ports: [port({ Port: 80, Name: 'a', Protocol: 'quic' })] },
   ].map((each) => FederatedKubernetesService.of(each))
-  const Services = ['invalid', 'prod_redis']
+  const Services = ['invalid']
   await state.write((tx) =>
     tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services, KubernetesServices })),
   )
@@ -182,6 +182,12 @@ test("another datacenter's valid records give its pods virtual IPs and its servi
       ['', 'dc2', short],
       ['redis-0', 'dc2', short],
     ],
+  )
+  // Until the leader releases the virtual IPs, they must not lead to the default port.
+  await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services })))
+  assert.deepEqual(
+    (await upstreams()).Upstreams?.map(({ Service }) => Service),
+    ['invalid'],
   )
 })
 

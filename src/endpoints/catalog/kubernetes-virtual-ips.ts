@@ -61,7 +61,6 @@ const remoteRecords = new WeakMap<FederationState, ReadonlyMap<string, Kubernete
 export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, KubernetesService> {
   const known = remoteRecords.get(state)
   if (known !== undefined) return known
-  const inMesh = new Set(state.Services)
   const records = new Map<string, KubernetesService>()
   for (const published of state.KubernetesServices ?? []) {
     const { Service } = published
@@ -69,10 +68,25 @@ export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, Kub
     const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
     // A mesh service's name need not be a DNS label.
     const isValid = kubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
-    if (isValid && inMesh.has(Service)) records.set(foldCase(Service), record)
+    if (isValid) records.set(foldCase(Service), record)
   }
   remoteRecords.set(state, records)
   return records
+}
+
+const remoteServices = new WeakMap<FederationState, ReadonlyMap<string, string>>()
+
+/**
+ * Returns the services and named ports that another datacenter offers, by case-folded name. A Kubernetes Service with
+ * named ports is announced only by its record, so it is unknown for as long as its ports are.
+ */
+export function remoteServicesOf(state: FederationState): ReadonlyMap<string, string> {
+  const known = remoteServices.get(state)
+  if (known !== undefined) return known
+  const names = [...(state.Services ?? []), ...Array.from(remoteRecordsOf(state).values(), ({ Service }) => Service)]
+  const services = new Map(names.map((name) => [foldCase(name), name]))
+  remoteServices.set(state, services)
+  return services
 }
 
 /**

@@ -21,6 +21,7 @@ import {
   recordOfVirtualIps,
   recordsByService,
   remoteRecordsOf,
+  remoteServicesOf,
   VirtualIpRetention,
 } from './kubernetes-virtual-ips.ts'
 import { logicalServiceName } from './service-topology.ts'
@@ -135,7 +136,7 @@ function remoteNames(state: FederationState, here: string): readonly string[] {
   const hosts = [...remoteRecordsOf(state).values()].flatMap(({ Service, Hosts }) =>
     (Hosts ?? []).map((host) => serviceHostName(Service, host)),
   )
-  return [...(state.Services ?? []), ...hosts.slice(0, MAX_HOST_IPS)].map(idOf)
+  return [...remoteServicesOf(state).values(), ...hosts.slice(0, MAX_HOST_IPS)].map(idOf)
 }
 
 /**

@@ -10,7 +10,7 @@ import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { recordOfVirtualIps, recordsByService, remoteRecordsOf } from './kubernetes-virtual-ips.ts'
+import { recordOfVirtualIps, recordsByService, remoteRecordsOf, remoteServicesOf } from './kubernetes-virtual-ips.ts'
 
 /**
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
@@ -38,10 +38,13 @@ export const virtualUpstreams = readOperation({
       allowedDestinationPredicate(entrySource(tx), { ...question, defaultAllow: false })(source)
     const settings = upstreamSettingsLookup(tx)
     const recordsOf = kubernetesLookup(tx, datacenter)
+    const isAnnounced = announcementLookup(tx)
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const target = parseUpstreamId(id, datacenter)
       const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
       if (!isCallable(Service)) return []
+      // A virtual IP outlives its service's announcement briefly. Without the record, all its ports would lead to one.
+      if (Port === '' && Datacenter !== datacenter && !isAnnounced(Service, Datacenter)) return []
       const config = settings(Service)
       // External destinations have no named ports and no pods.
       if ((Port !== '' || Host !== '') && config.Destination !== null) return []
@@ -60,6 +63,18 @@ export const virtualUpstreams = readOperation({
     return { reply: { ...reply, Upstreams }, filtered }
   },
 })
+
+/** Returns a function that tells whether another datacenter's federation state offers a service. */
+function announcementLookup(tx: ReadTx): (service: string, datacenter: string) => boolean {
+  const offered = new Map<string, ReadonlyMap<string, string> | undefined>()
+  return (service, datacenter) => {
+    if (!offered.has(datacenter)) {
+      const state = tx.federationStates.get(datacenter)
+      offered.set(datacenter, state && remoteServicesOf(state))
+    }
+    return offered.get(datacenter)?.has(foldCase(service)) ?? false
+  }
+}
 
 const shortLists = new WeakMap<KubernetesService, readonly KubernetesService[]>()
 

@@ -11,6 +11,7 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  foldCase,
   type Logger,
   messageOf,
   Pause,
@@ -64,9 +65,9 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
     .sort((a, b) => (`${a.Node.Node}/${a.Service.ID}` < `${b.Node.Node}/${b.Service.ID}` ? -1 : 1))
 }
 
-/** The services that other datacenters can call, in a stable order. */
-export function catalogServices(tx: ReadTx, ofKubernetes: readonly string[]): readonly string[] {
-  const all = [...new Set([...servicesInMesh(tx), ...ofKubernetes])].sort()
+/** The services and named ports that other datacenters can call without a Kubernetes record, in a stable order. */
+export function catalogServices(tx: ReadTx, { names, needRecord }: PublishedKubernetesServices): readonly string[] {
+  const all = [...new Set([...servicesInMesh(tx), ...names])].filter((name) => !needRecord.has(foldCase(name))).sort()
   const { services = [], ports = [] } = Object.groupBy(all, (name) =>
     parseUpstreamId(name, '').port === '' ? 'services' : 'ports',
   )
@@ -141,7 +142,7 @@ export class FederationStateAntiEntropy {
       const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
       const { value, watch } = state.read((tx) => ({
         ours: catalogGateways(tx),
-        services: catalogServices(tx, kubernetes.names),
+        services: catalogServices(tx, kubernetes),
         stored: tx.federationStates.get(this.#datacenter),
       }))
       const services = value.services.join()
@@ -201,8 +202,8 @@ export class FederationStateAntiEntropy {
     const { omitted } = this.#kubernetes.value
     if (omitted.length > (last?.value.omitted.length ?? 0)) {
       log.warn(
-        'too many Kubernetes Services for the federation state: other datacenters do not learn the ports and pods of the largest',
-        { omitted: omitted.length, largest: omitted.at(-1), limitBytes: MAX_PUBLISHED_BYTES },
+        'too many Kubernetes Services for the federation state: other datacenters cannot call some services or pods by virtual IP',
+        { omitted: omitted.length, example: omitted.at(-1), limitBytes: MAX_PUBLISHED_BYTES },
       )
     }
     return this.#kubernetes

@@ -5,11 +5,14 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import {
+  ConnectProxyConfig,
   encode,
   FederatedKubernetesService,
   FederationState,
   KubernetesService,
   KubernetesServicePort,
+  Node,
+  NodeService,
   ServiceVirtualIp,
 } from '#codec'
 import { State } from '#state'
@@ -52,6 +55,7 @@ test('only the ports and pods of services with a virtual IP are published', asyn
   assert.deepEqual(published(), {
     names: ['api', 'api?port=metrics', 'flat'],
     records: [FederatedKubernetesService.of({ Service: 'api', Ports, Hosts: ['api-0'] })],
+    needRecord: new Set(['api']),
     omitted: [],
   })
 })
@@ -73,12 +77,41 @@ test('2,000 Services fit into a federation state, and huge ones are omitted firs
     huge.map((name) => record(name, { Ports: many })),
     huge,
   )
-  const { names, records, omitted } = published()
+  const { records, omitted } = published()
   assert.ok(omitted.length > 0 && omitted.every((name) => huge.includes(name)))
-  const Services = state.read((tx) => catalogServices(tx, names)).value
-  assert.ok(Services.includes('namespace-9_service-99'))
+  const Services = state.read((tx) => catalogServices(tx, published())).value
+  assert.ok(records.some(({ Service }) => Service === 'namespace-9_service-99'))
   const sent = FederationState.of({ Services, KubernetesServices: records })
   assert.ok(encode(FederationState, sent).length < MAX_TRANSACTION_BYTES * 0.9)
+})
+
+test('a service with named ports is announced only together with them', async (t) => {
+  const { state, put, published } = await datacenter(t)
+  await put([record('api'), record('single', { Ports: Ports.slice(0, 1) })], ['api', 'single'])
+  await state.write((tx) => {
+    const sidecar = ConnectProxyConfig.of({ DestinationServiceName: 'API' })
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Proxy: sidecar }))
+  })
+  const kubernetes = published()
+  assert.deepEqual(state.read((tx) => catalogServices(tx, kubernetes)).value, ['api?port=metrics', 'single'])
+})
+
+test('a namespace with too many records loses its pods, then its ports, and displaces no other', async (t) => {
+  const { put, published } = await datacenter(t)
+  const wide = Array.from({ length: 30 }, (_, at) => KubernetesServicePort.of({ Port: at + 1, Name: `port-${at}` }))
+  await put([record('shop_api', { Ports: wide })], ['shop_api', 'shop_api?host=api-0', 'greedy_0-0?host=a'])
+  for (let batch = 0; batch < 20; batch++) {
+    const names = Array.from({ length: 200 }, (_, index) => `greedy_${batch}-${index}`)
+    await put(
+      names.map((name) => record(name)),
+      names,
+    )
+  }
+  const { records, omitted } = published()
+  const hostsOf = (name: string) => records.find(({ Service }) => Service === name)?.Hosts
+  assert.ok(omitted.length > 1 && omitted.every((name) => name.startsWith('greedy_')))
+  assert.deepEqual([hostsOf('shop_api'), hostsOf('greedy_0-0')], [['api-0'], null])
 })
 
 test('records are published again, slowly, until an upgraded primary stores them', async (t) => {

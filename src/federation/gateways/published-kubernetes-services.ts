@@ -7,7 +7,7 @@
 import { foldCase } from '#base'
 import { encode, FederatedKubernetesService, type KubernetesService } from '#codec'
 import { portNamesOf, recordOfVirtualIps, recordsByService } from '#endpoints'
-import { KUBERNETES_SERVICE_LIMITS, parseUpstreamId } from '#mesh'
+import { KUBERNETES_SERVICE_LIMITS, parseUpstreamId, splitQualifiedName } from '#mesh'
 import type { ReadTx } from '#state'
 
 /**
@@ -20,14 +20,19 @@ export interface PublishedKubernetesServices {
   /** The services of all records that have a virtual IP, and their named ports. They stay callable without a pod. */
   readonly names: readonly string[]
   readonly records: readonly FederatedKubernetesService[]
-  /** The services whose records exceed MAX_PUBLISHED_BYTES. */
+  /**
+   * The case-folded services that only their record announces. A datacenter that knew such a service without its record
+   * would send the calls to all of its ports to the default port.
+   */
+  readonly needRecord: ReadonlySet<string>
+  /** The services whose records or pods exceed MAX_PUBLISHED_BYTES. */
   readonly omitted: readonly string[]
 }
 
 /** Returns what this datacenter publishes, in a stable order. It reads no instances. */
 export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServices {
   const byService = recordsByService(tx)
-  if (byService.size === 0) return { names: [], records: [], omitted: [] }
+  if (byService.size === 0) return { names: [], records: [], needRecord: new Set(), omitted: [] }
   // The virtual IPs also cover the pods that are being restarted, and respect the limits on pods.
   const held = Map.groupBy(
     tx.virtualAddresses.all().map(({ Service }) => parseUpstreamId(Service, '')),
@@ -44,8 +49,11 @@ export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServ
     const hosts = addresses.flatMap(({ host }) => (host === '' ? [] : [host]))
     records.push(federated(record, hosts))
   }
-  return { names, ...withinLimit(records) }
+  const needRecord = new Set(records.filter(hasNamedPorts).map(({ Service }) => foldCase(Service)))
+  return { names, needRecord, ...withinLimit(records) }
 }
+
+const hasNamedPorts = ({ Ports }: FederatedKubernetesService): boolean => (Ports ?? []).some(({ Name }) => Name !== '')
 
 const federated = ({ Service, Ports, SessionAffinity }: KubernetesService, hosts: readonly string[]) =>
   FederatedKubernetesService.of({
@@ -55,16 +63,45 @@ const federated = ({ Service, Ports, SessionAffinity }: KubernetesService, hosts
     SessionAffinity,
   })
 
-/** Omits the largest records first, so that a few huge Services cannot displace the others. */
-function withinLimit(all: readonly FederatedKubernetesService[]): Omit<PublishedKubernetesServices, 'names'> {
-  const sized = all.map((record) => ({ record, bytes: encode(FederatedKubernetesService, record).length }))
+/** A record without its pods, or the pods that it adds. */
+interface Part {
+  /** The record to publish if this part fits. */
+  readonly record: FederatedKubernetesService
+  readonly bytes: number
+  /** Lower ranks are kept longer: 0 for a service that cannot be called without its record, 2 for pods. */
+  readonly rank: number
+}
+
+function partsOf(record: FederatedKubernetesService): readonly Part[] {
+  const sizeOf = (each: FederatedKubernetesService) => encode(FederatedKubernetesService, each).length
+  const withoutPods = { ...record, Hosts: null }
+  const base = { record: withoutPods, bytes: sizeOf(withoutPods), rank: hasNamedPorts(record) ? 0 : 1 }
+  return record.Hosts === null ? [base] : [base, { record, bytes: sizeOf(record) - base.bytes, rank: 2 }]
+}
+
+/** Takes the excess from the namespaces that use the most space, so that one tenant cannot displace the others. */
+function withinLimit(
+  all: readonly FederatedKubernetesService[],
+): Pick<PublishedKubernetesServices, 'records' | 'omitted'> {
+  const byNamespace = Map.groupBy(all.flatMap(partsOf), ({ record }) => splitQualifiedName(record.Service).namespace)
+  const parts = [...byNamespace.values()].flatMap((own) => {
+    let used = 0
+    return own
+      .sort((a, b) => a.rank - b.rank || a.bytes - b.bytes)
+      .map((part) => {
+        used += part.bytes
+        return { ...part, used }
+      })
+  })
+  const kept = new Map<string, FederatedKubernetesService>()
   const omitted = new Set<string>()
   let total = 0
-  for (const { record, bytes } of sized.sort((a, b) => a.bytes - b.bytes)) {
+  for (const { record, bytes } of parts.sort((a, b) => a.used - b.used)) {
     total += bytes
     if (total > MAX_PUBLISHED_BYTES) omitted.add(record.Service)
+    else kept.set(record.Service, record)
   }
-  return { records: all.filter(({ Service }) => !omitted.has(Service)), omitted: [...omitted] }
+  return { records: all.flatMap(({ Service }) => kept.get(Service) ?? []), omitted: [...omitted] }
 }
 
 const comparableForms = new WeakMap<object, string>()
