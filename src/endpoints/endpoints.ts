@@ -123,6 +123,7 @@ export class Endpoints {
       ports,
       clock,
       random,
+      metrics: options.metrics,
       minSessionTtlMs,
       maxValueBytes,
       acl,

@@ -6,7 +6,7 @@
  */
 
 import type { ReadCoverage } from '#acl'
-import type { Clock, Logger, Random } from '#base'
+import type { Clock, Logger, Metrics, Random } from '#base'
 import type {
   ACLTokenGetRequest,
   ACLTokenResponse,
@@ -151,6 +151,7 @@ export interface CallContext extends ReadContext {
   readonly ports: Ports
   readonly clock: Clock
   readonly random: Random
+  readonly metrics: Metrics
   readonly log: Logger
   /** Rate-limited logger for warnings that a client can trigger on every request. */
   readonly limitedLog: LimitedLog

@@ -257,11 +257,12 @@ export class Federation {
   }
 
   #startAntiEntropy(endpoints: Endpoints): () => void {
-    const { state, clock, random, log } = this.#dependencies
+    const { state, clock, random, log, metrics } = this.#dependencies
     const antiEntropy = new FederationStateAntiEntropy(this.#options.datacenter, {
       state,
       clock,
       random,
+      metrics,
       log: log.named('federation-state'),
       servers: () => this.#ownServers(),
       apply: async (request) => {

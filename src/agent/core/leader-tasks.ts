@@ -40,7 +40,7 @@ export async function registerLeaderTasks(
     await leadership.addTask('federation identity', () => federation.identity.forget())
   }
   await leadership.addTask('federation', (signal) => federation.lead(signal))
-  const named = { clock, log: logSink.logger('agent.virtual-addresses') }
+  const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   await leadership.addTask('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ManualClock, silentLogger } from '#base'
+import { ManualClock, Metrics, silentLogger } from '#base'
 import {
   ConnectProxyConfig,
   DCSpecificRequest,
@@ -36,7 +36,8 @@ async function datacenter(context: TestContext) {
   const all = await federation(['dc1'])
   const { state, endpoints } = all.of('dc1')
   const clock = new ManualClock()
-  const stop = reconcileVirtualIps(state, { clock, log: silentLogger })
+  const metrics = new Metrics()
+  const stop = reconcileVirtualIps(state, { clock, log: silentLogger, metrics })
   context.after(() => {
     stop()
     return all.close()
@@ -46,6 +47,7 @@ async function datacenter(context: TestContext) {
   return {
     state,
     clock,
+    metrics,
     addresses,
     apply: (request: Partial<KubernetesServicesRequest>) =>
       endpoints.call(catalog.applyKubernetesServices, KubernetesServicesRequest.of(request)),
@@ -196,4 +198,19 @@ test('a namespace with too many pods displaces neither its running pods nor othe
   const { names, overLimit } = hostNamesOf([...greedy, redis()], (name) => name === 'c?host=h511')
   assert.deepEqual([names.length, overLimit], [MAX_HOST_IPS_PER_NAMESPACE + 1, ['greedy']])
   assert.ok(names.includes('c?host=h511') && names.includes('prod_redis?host=redis-0'))
+})
+
+test('pods beyond the limit of their namespace increment a metric', async (context) => {
+  const { apply, addPod, clock, metrics } = await datacenter(context)
+  for (const Service of ['a', 'b', 'c']) {
+    await apply({ Put: [redis({ ID: Service, Service, Hosts: numbered(342) })] })
+    await addPod(Service, Service)
+  }
+  await eventually('the limit is counted', () => {
+    clock.advance(1_000)
+    assert.deepEqual(
+      [...metrics.counters.values()].map(({ labels }) => labels),
+      [{ limit: 'pod_virtual_ips' }],
+    )
+  })
 })

@@ -35,7 +35,7 @@ export const applyKubernetesServices = writeOperation({
   reply: bool,
   scope: 'datacenter',
   authorize: (_, permissions) => permissions.need(permissions.allows.meshWrite(), 'mesh:write'),
-  async run({ state }, args) {
+  async run({ state, metrics }, args) {
     const [puts, deletes] = [args.Put ?? [], args.Delete ?? []]
     validate(puts, deletes)
     await state.write((tx) => {
@@ -44,8 +44,10 @@ export const applyKubernetesServices = writeOperation({
       for (const record of puts) tx.putKubernetesService(record)
       // Concurrent writes through several servers can exceed the limit slightly. Updates must still succeed then.
       const { records: limit } = KUBERNETES_SERVICE_LIMITS
-      if (tx.kubernetesServices.all().length > Math.max(limit, before))
+      if (tx.kubernetesServices.all().length > Math.max(limit, before)) {
+        metrics.count('hanse.catalog.limit_reached', 1, { limit: 'kubernetes_services' })
         throw invalid(`the datacenter has reached the limit of ${limit} records`)
+      }
     })
     return true
   },

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger, systemClock } from '#base'
+import { Metrics, silentLogger, systemClock } from '#base'
 import {
   AssignServiceManualVIPsRequest,
   ConnectProxyConfig,
@@ -25,7 +25,7 @@ import { federation } from '../testing/fixture.ts'
 test('each mesh service has a virtual IP until nothing refers to its name', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   const { state, endpoints } = all.of('dc1')
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(() => {
     stop()
     return all.close()
@@ -73,7 +73,7 @@ test('many services added at once get distinct virtual IPs', async (context) => 
   await state.write((tx) => {
     for (const Name of names) tx.putConfigEntry(ServiceDefaults.of({ Name }))
   })
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(() => {
     stop()
     return all.close()
@@ -121,7 +121,7 @@ test('instances show their virtual IPs as soon as they are registered, as record
     const Services = names.map((Name) => ({ Name, ...plain }))
     return state.write((tx) => tx.putConfigEntry(TerminatingGateway.of({ Name: 'tg', Services })))
   }
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(stop)
   await link('redis', 'web')
   await eventually('the gateway shows its linked services', async () => {

@@ -6,7 +6,7 @@
  * and for services in other datacenters, and releases those that are no longer registered or configured. Each
  * datacenter allocates independently, so the same address means different services in different datacenters.
  */
-import { type Clock, foldCase, isWildcardName, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, foldCase, isWildcardName, type Logger, type Metrics, messageOf, type Timer } from '#base'
 import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
 import { namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
@@ -221,7 +221,7 @@ function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined>
  */
 export function reconcileVirtualIps(
   state: State,
-  { clock, log }: { readonly clock: Clock; readonly log: Logger },
+  { clock, log, metrics }: { readonly clock: Clock; readonly log: Logger; readonly metrics: Metrics },
 ): () => void {
   let timer: Timer | undefined
   let cancel = () => {}
@@ -240,6 +240,7 @@ export function reconcileVirtualIps(
         settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() })
       if (settled === undefined || isStopped) return
       const namespaces = settled.overLimit.join(', ')
+      if (namespaces !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'pod_virtual_ips' })
       if (namespaces !== '' && namespaces !== reported) {
         const limits = { perNamespace: MAX_HOST_IPS_PER_NAMESPACE, perDatacenter: MAX_HOST_IPS }
         log.warn('too many pods with host names: some get no virtual IP', { namespaces, ...limits })

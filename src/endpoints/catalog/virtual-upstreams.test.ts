@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger, systemClock } from '#base'
+import { Metrics, silentLogger, systemClock } from '#base'
 import {
   ACLPolicy,
   ACLToken,
@@ -27,7 +27,7 @@ const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'
 async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => Promise<void>): Promise<void> {
   const all = await federation(['dc1'], options)
   const dc1 = all.of('dc1')
-  const stop = reconcileVirtualIps(dc1.state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(dc1.state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   try {
     await dc1.state.write((tx) => {
       tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))

@@ -45,6 +45,7 @@ test('anti-entropy publishes each change to the local gateways and services exac
   const { state, close } = await openState()
   const told: FederationState[] = []
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
     state,
     clock: systemClock,
     random: seededRandom(1),
@@ -82,6 +83,7 @@ test('anti-entropy retries after a failure, immediately when the primary is back
   const { state, close } = await openState()
   let attempts = 0
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
     state,
     clock: systemClock,
     random: seededRandom(1),
@@ -108,6 +110,7 @@ test('services are published only once to a primary that does not store them', a
   await registerSidecar(state, 'web')
   let told = 0
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
     state,
     clock: systemClock,
     random: seededRandom(1),

@@ -37,6 +37,7 @@ test('the federation state is republished until it comes back through replicatio
   const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
   const told: (FederationState | null)[] = []
   const telling = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
     ...dependencies,
     state,
     servers: () => [],

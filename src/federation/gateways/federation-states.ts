@@ -13,6 +13,7 @@ import {
   type Clock,
   foldCase,
   type Logger,
+  type Metrics,
   messageOf,
   Pause,
   type Random,
@@ -65,8 +66,14 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
     .sort((a, b) => (`${a.Node.Node}/${a.Service.ID}` < `${b.Node.Node}/${b.Service.ID}` ? -1 : 1))
 }
 
-/** The services and named ports that other datacenters can call without a Kubernetes record, in a stable order. */
-export function catalogServices(tx: ReadTx, { names, needRecord }: PublishedKubernetesServices): readonly string[] {
+/**
+ * The services and named ports that other datacenters can call without a Kubernetes record, in a stable order, and the
+ * number of those that exceed a limit.
+ */
+export function catalogServices(
+  tx: ReadTx,
+  { names, needRecord }: PublishedKubernetesServices,
+): { readonly services: readonly string[]; readonly omitted: number } {
   const all = [...new Set([...servicesInMesh(tx), ...names])].filter((name) => !needRecord.has(foldCase(name))).sort()
   const { services = [], ports = [] } = Object.groupBy(all, (name) =>
     parseUpstreamId(name, '').port === '' ? 'services' : 'ports',
@@ -77,7 +84,8 @@ export function catalogServices(tx: ReadTx, { names, needRecord }: PublishedKube
     bytes += name.length
     return bytes <= MAX_NAME_BYTES
   })
-  return [...services, ...fitting].slice(0, MAX_SERVICES).sort()
+  const published = [...services, ...fitting].slice(0, MAX_SERVICES).sort()
+  return { services: published, omitted: all.length - published.length }
 }
 
 /**
@@ -99,6 +107,7 @@ export interface AntiEntropyDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
+  readonly metrics: Metrics
 }
 
 /** Syncs this datacenter's federation state in the primary with the local catalog. */
@@ -112,6 +121,7 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published: { readonly services: string; readonly records: string; readonly before: number | undefined } | undefined
+  #hasOmittedNames = false
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
@@ -142,9 +152,10 @@ export class FederationStateAntiEntropy {
       const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
       const { value, watch } = state.read((tx) => ({
         ours: catalogGateways(tx),
-        services: catalogServices(tx, kubernetes),
+        ...catalogServices(tx, kubernetes),
         stored: tx.federationStates.get(this.#datacenter),
       }))
+      this.#reportOmittedNames(value.omitted)
       const services = value.services.join()
       const records = comparableRecords(kubernetes.records)
       const watches = [watch, kubernetesWatch]
@@ -193,13 +204,26 @@ export class FederationStateAntiEntropy {
     }
   }
 
+  #reportOmittedNames(omitted: number): void {
+    const { log, metrics } = this.#dependencies
+    if (omitted > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_names' })
+    if (omitted > 0 && !this.#hasOmittedNames) {
+      log.warn(
+        'too many services and named ports for the federation state: some get no virtual IP in other datacenters',
+        { omitted, limit: MAX_SERVICES, limitBytes: MAX_NAME_BYTES },
+      )
+    }
+    this.#hasOmittedNames = omitted > 0
+  }
+
   /** Returns the Kubernetes Services to publish. They are read again only after a change, which is rare. */
   #readKubernetes(): StateReadResult<PublishedKubernetesServices> {
     const last = this.#kubernetes
     if (last !== undefined && !last.watch.fired) return last
-    const { state, log } = this.#dependencies
+    const { state, log, metrics } = this.#dependencies
     this.#kubernetes = state.read(publishedKubernetesServices)
     const { omitted } = this.#kubernetes.value
+    if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_kubernetes_services' })
     if (omitted.length > (last?.value.omitted.length ?? 0)) {
       log.warn(
         'too many Kubernetes Services for the federation state: other datacenters cannot call some services or pods by virtual IP',

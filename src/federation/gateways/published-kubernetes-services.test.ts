@@ -79,7 +79,7 @@ test('2,000 Services fit into a federation state, and huge ones are omitted firs
   )
   const { records, omitted } = published()
   assert.ok(omitted.length > 0 && omitted.every((name) => huge.includes(name)))
-  const Services = state.read((tx) => catalogServices(tx, published())).value
+  const Services = state.read((tx) => catalogServices(tx, published())).value.services
   assert.ok(records.some(({ Service }) => Service === 'namespace-9_service-99'))
   const sent = FederationState.of({ Services, KubernetesServices: records })
   assert.ok(encode(FederationState, sent).length < MAX_TRANSACTION_BYTES * 0.9)
@@ -94,7 +94,7 @@ test('a service with named ports is announced only together with them', async (t
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Proxy: sidecar }))
   })
   const kubernetes = published()
-  assert.deepEqual(state.read((tx) => catalogServices(tx, kubernetes)).value, ['api?port=metrics', 'single'])
+  assert.deepEqual(state.read((tx) => catalogServices(tx, kubernetes)).value.services, ['api?port=metrics', 'single'])
 })
 
 test('a namespace with too many records loses its pods, then its ports, and displaces no other', async (t) => {
@@ -114,12 +114,36 @@ test('a namespace with too many records loses its pods, then its ports, and disp
   assert.deepEqual([hostsOf('shop_api'), hostsOf('greedy_0-0')], [['api-0'], null])
 })
 
+test('exceeding a limit of the federation state increments a metric', async (t) => {
+  const { dependencies, state, put } = await datacenter(t)
+  const many = Array.from({ length: 256 }, (_, Port) =>
+    KubernetesServicePort.of({ Port, Name: `${Port}`.padEnd(63, 'x') }),
+  )
+  for (const name of Array.from({ length: 30 }, (_, index) => `huge-${index}`))
+    await put([record(name, { Ports: many })], [name])
+  const metrics = new Metrics()
+  const publisher = new FederationStateAntiEntropy('dc2', {
+    ...dependencies,
+    metrics,
+    state,
+    servers: () => [],
+    apply: async () => {},
+  })
+  t.after(() => publisher.stop())
+  publisher.start()
+  assert.deepEqual(
+    [...metrics.counters.values()].map(({ name, labels }) => `${name} ${labels['limit']}`),
+    ['hanse.catalog.limit_reached federated_kubernetes_services', 'hanse.catalog.limit_reached federated_names'],
+  )
+})
+
 test('records are published again, slowly, until an upgraded primary stores them', async (t) => {
   const { dependencies, state, put } = await datacenter(t)
   let writes = 0
   let written: Promise<unknown> | undefined
   let isUpgraded = false
   const publisher = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
     ...dependencies,
     state,
     servers: () => [],
