@@ -129,4 +129,19 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     await remove('ServiceIntentions shop/rules', 'prepare')
     assert.deepEqual(await names('service-intentions'), [])
   })
+
+  await context.test('the flat entry of a service on machines stays, unless the qualified service exists', async () => {
+    const register = (name: string) =>
+      client.expect('PUT', '/v1/catalog/register', {
+        body: { Node: 'vm', Address: '127.0.0.1', Service: { Service: name } },
+      })
+    await register('db')
+    apply('ServiceIntentions shop/db', intentions('db'))
+    for (const mode of ['switch', 'qualified'] as const) await reconcile(mode)
+    assert.deepEqual(await names('service-intentions'), ['db', 'shop_db'])
+    assert.match(statusOf('shop', 'serviceintentions/db'), /the new name has no instances/)
+    await register('shop_db')
+    await reconcile('qualified')
+    assert.deepEqual(await names('service-intentions'), ['shop_db'])
+  })
 })

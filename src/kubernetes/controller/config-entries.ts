@@ -25,7 +25,7 @@ import { type DesiredEntry, resourceKey } from '../definitions/desired-entries.t
 import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
 import { type Claim, EntryClaims, FINALIZER, hasFinalizer, isDeleted } from './entry-claims.ts'
 import type { RepeatFilter } from './repeat-filter.ts'
-import { datacenterUsingFlatName } from './replaced-entries.ts'
+import { flatNameUse } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
@@ -141,7 +141,7 @@ async function reconcileResource(
     await writeEntries(claim, held, round)
     // The old entries go only now that their replacements are stored.
     const kept: string[] = []
-    for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, object, round)))
+    for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, claim, round)))
     await updateStatus(kind, object, synced([...claim.warnings, ...kept], dependencies.clock), dependencies)
     return kept.length > 0
   } catch (error) {
@@ -188,15 +188,16 @@ async function writeEntries(
  */
 async function removeReplacedEntry(
   entry: ConfigEntry,
-  object: CustomObject,
+  { object, entries }: Claim,
   { kind, place, dependencies: { client } }: ReconcileContext,
 ): Promise<readonly string[]> {
   const name = nameOf(entry)
   const kept = (reason: string) => [`the old config entry "${name}" is not deleted yet: ${reason}`]
   try {
     const isFlatName = foldCase(name) === foldCase(entryNameOf(kind, object)) && name !== '*'
-    const datacenter = isFlatName ? await datacenterUsingFlatName(name, client) : undefined
-    if (datacenter !== undefined) return kept(`pods in datacenter "${datacenter}" are still registered under that name`)
+    const replacements = entries.map((each) => each.name)
+    const use = isFlatName ? await flatNameUse(name, replacements, client) : undefined
+    if (use !== undefined) return kept(use)
     await removeEntry(entry, place, client)
     return []
   } catch (error) {

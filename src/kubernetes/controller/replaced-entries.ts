@@ -8,16 +8,32 @@ import { DEFAULT_NAMESPACE } from '#mesh'
 const NAMESPACE_META = 'k8s-namespace'
 
 /**
- * Returns a datacenter in which pods outside the `default` namespace are still registered under a flat name. They
- * depend on the flat entry: without it, calls to them would fail or escape a deny intention.
+ * Returns why the entry with a flat name is still needed, or undefined if it is not. Without the entry, calls to the
+ * instances that have that name would fail or escape a deny intention.
  *
- * @throws if a datacenter does not respond, because it may have such pods
+ * @param replacements - the names of the entries that replace it
+ * @throws if a datacenter does not respond, because it may have such instances
  */
-export async function datacenterUsingFlatName(name: string, client: HttpClient): Promise<string | undefined> {
-  for (const dc of await client.get({ path: '/v1/catalog/datacenters', kind: listOf(string) })) {
+export async function flatNameUse(
+  name: string,
+  replacements: readonly string[],
+  client: HttpClient,
+): Promise<string | undefined> {
+  const datacenters = await client.get({ path: '/v1/catalog/datacenters', kind: listOf(string) })
+  let unqualifiedIn: string | undefined
+  for (const dc of datacenters) {
     const instances = await client.get(instancesOf(name), { query: { dc } })
     const namespaces = instances.map(({ ServiceMeta }) => ServiceMeta?.[NAMESPACE_META] ?? DEFAULT_NAMESPACE)
-    if (namespaces.some((namespace) => namespace !== DEFAULT_NAMESPACE)) return dc
+    if (namespaces.some((namespace) => namespace !== DEFAULT_NAMESPACE))
+      return `pods in datacenter "${dc}" are still registered under that name`
+    if (instances.length > 0) unqualifiedIn ??= dc
   }
-  return undefined
+  if (unqualifiedIn === undefined) return undefined
+  // Unless the new name has instances, the resource was meant for the service on machines or in `default`.
+  for (const dc of datacenters) {
+    for (const each of replacements) {
+      if ((await client.get(instancesOf(each), { query: { dc } })).length > 0) return undefined
+    }
+  }
+  return `it configures a service of namespace "${DEFAULT_NAMESPACE}" in datacenter "${unqualifiedIn}", and the new name has no instances: apply the resource in "${DEFAULT_NAMESPACE}"`
 }
