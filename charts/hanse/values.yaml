@@ -272,9 +272,10 @@ meshGateway:
   annotations: null
 
 connectInject:
-  # Inject an Envoy sidecar into pods that have the annotation "consul.hashicorp.com/connect-inject: true".
+  # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
+  # namespaceLabel or default.
   enabled: false
-  # Inject all pods, unless the annotation opts them out.
+  # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
   # global.enableConsulNamespaces.
@@ -291,7 +292,8 @@ connectInject:
   # pods outside the mesh), and Ignore creates pods without a sidecar. Allowed values: Fail or Ignore.
   failurePolicy: Fail
   # Selects the ServiceAccounts, in any namespace, that may log in as the service of the same name. No account can log in as "consul" or as
-  # a gateway. "" selects all accounts, and null restores the default.
+  # a gateway. "" selects all accounts, and null restores the default. With global.enableConsulNamespaces, a pod's Services decide its
+  # identity, and every account may log in unless you change this value.
   aclBindingRuleSelector: serviceaccount.name!=default
   # How Kubernetes namespaces map to the namespaces of the mesh. Requires global.enableConsulNamespaces.
   consulNamespaces:
