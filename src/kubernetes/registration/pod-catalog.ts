@@ -20,7 +20,13 @@ import { NAMESPACED_POD_META, type Registration } from './pod-instances.ts'
 const CONTENT_HASH_META = 'hanse-content'
 /** The servers' limit. Only a pod with dozens of names in `connect-service` needs more than one transaction. */
 const MAX_TXN_OPERATIONS = 128
+/** The servers' default limit on a transaction. */
+const MAX_POD_CHARACTERS = 512 * 1024
+const TXN_REQUEST = { method: 'PUT', path: '/v1/txn' }
 const CONFLICT = 409
+const TOO_LARGE = 413
+/** The statuses with which the servers reject the content of a transaction. */
+const INVALID_STATUSES: readonly unknown[] = [400, CONFLICT, TOO_LARGE]
 
 /** The query that lists catalog nodes. Used to find the synthetic nodes on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
@@ -45,8 +51,9 @@ interface RegisteredInstance {
   readonly id: string
   /** The hash of the registration; empty if unknown. */
   readonly content: string
-  /** The service name if the instance is the application of a pod that is not namespaced, or else empty. */
-  readonly flatName: string
+  readonly service: string
+  /** Whether the instance is the application of a pod that is not namespaced. */
+  readonly isFlat: boolean
 }
 
 const isSameInstance = (a: RegisteredInstance) => (b: RegisteredInstance) => a.id === b.id && a.node === b.node
@@ -63,7 +70,11 @@ const instanceOf = (
   }: Omit<Registration['Service'], 'Meta'> & { readonly Meta: Registration['Service']['Meta'] | null },
 ): RegisteredInstance => ({
   ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
-  flatName: Kind || Meta?.[NAMESPACED_POD_META] ? '' : String(Service),
+  ...{ service: String(Service), isFlat: !Kind && !Meta?.[NAMESPACED_POD_META] },
+})
+
+const deletionOf = ({ node, id }: RegisteredInstance) => ({
+  Service: { Verb: 'delete', Node: node, Service: { ID: id } },
 })
 
 /** A cached view of the pod instances in the catalog. */
@@ -74,6 +85,8 @@ export class PodCatalog {
   #registered = new Map<string, readonly RegisteredInstance[]>()
   /** Nodes that had no services at the last read. */
   #empty: ReadonlySet<string> = new Set()
+  /** The UIDs of the pods whose last write was rejected, least recently rejected first. */
+  readonly #rejected = new Set<string>()
 
   /** @param release - the Helm release's name prefix */
   constructor(release: string) {
@@ -81,7 +94,7 @@ export class PodCatalog {
   }
 
   readonly flatNamesOf = (uid: string): readonly string[] =>
-    (this.#registered.get(uid) ?? []).map(({ flatName }) => flatName).filter((name) => name !== '')
+    (this.#registered.get(uid) ?? []).filter(({ isFlat }) => isFlat).map(({ service }) => service)
 
   /**
    * Reads the pod instances from the catalog. Also deregisters synthetic nodes that had no services in both this read
@@ -105,7 +118,14 @@ export class PodCatalog {
       }
       const ofPods = services.filter(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)
       for (const { ID, Meta } of services) if (Meta?.['managed-by'] !== POD_MANAGED_BY) foreign.push({ node, id: ID })
-      const listed = new Set(ofPods.flatMap((each) => each.Proxy.Config?.[ADDITIONAL_PROXIES_CONFIG] ?? []))
+      // A list counts only for its own pod, because any service can register a sidecar that lists another pod's IDs.
+      const listed = new Set(
+        ofPods.flatMap(({ Meta, Proxy: { Config } }) =>
+          [Config?.[ADDITIONAL_PROXIES_CONFIG] ?? []]
+            .flat()
+            .flatMap((id) => (typeof id === 'string' ? `${Meta?.[POD_UID_META]}/${id}` : [])),
+        ),
+      )
       for (const service of ofPods) {
         const { ID, Kind, Port, Meta, Proxy: proxy } = service
         const uid = Meta?.[POD_UID_META] ?? ''
@@ -115,7 +135,7 @@ export class PodCatalog {
         // Earlier Hanse versions let a pod register under a sidecar's service name, and so take that sidecar's ID. Such
         // IDs are not retained.
         if (Kind !== 'connect-proxy' || proxy.DestinationServiceName.endsWith(SIDECAR_SUFFIX)) continue
-        const additional = listed.has(ID) ? proxy.DestinationServiceName : undefined
+        const additional = listed.has(`${uid}/${ID}`) ? proxy.DestinationServiceName : undefined
         learned.push([proxy.DestinationServiceID, { node, uid, index: Port - SIDECAR_PORTS.public, additional }])
       }
     })
@@ -146,7 +166,12 @@ export class PodCatalog {
     isDeleted: (uid: string) => boolean,
     registrationsOf: (uid: string) => readonly Registration[],
   ): Promise<readonly Rejection<string>[]> {
-    const uids = [...pending]
+    // A run stops after many rejections, so the pods that were rejected before wait behind all others.
+    const rejected = this.#rejected
+    const uids = [
+      ...[...pending].filter((uid) => !rejected.has(uid)),
+      ...[...rejected].filter((uid) => pending.has(uid)),
+    ]
     // Deregister first, because the IPs and instance IDs of deleted pods are reused.
     const left = await forEachConcurrently(uids.filter(isDeleted), async (uid) => {
       await this.#writePod(client, uid, [])
@@ -155,10 +180,36 @@ export class PodCatalog {
     })
     const existing = uids.filter((uid) => !isDeleted(uid))
     const refused = await forEachConcurrently(existing, async (uid) => {
-      await this.#writePod(client, uid, registrationsOf(uid).map(withContent))
+      const registrations = registrationsOf(uid)
+      try {
+        await this.#writePod(client, uid, withContents(registrations))
+      } catch (error) {
+        if (clientError.is(error, 'API_STATUS') && INVALID_STATUSES.includes(error.facts['statusCode']))
+          await this.#deleteOtherServices(client, uid, registrations)
+        throw error
+      }
       pending.delete(uid)
     })
-    return [...left, ...refused]
+    const rejections = [...left, ...refused]
+    for (const uid of rejected) if (!pending.has(uid)) rejected.delete(uid)
+    for (const { item: uid } of rejections) {
+      rejected.delete(uid)
+      rejected.add(uid)
+    }
+    return rejections
+  }
+
+  /**
+   * Deregisters a rejected pod from the services that it no longer has. Otherwise an invalid annotation would let the
+   * pod keep their traffic and certificates.
+   */
+  async #deleteOtherServices(client: HttpClient, uid: string, wanted: readonly Registration[]): Promise<void> {
+    const { kept = [], other = [] } = Object.groupBy(this.#registered.get(uid) ?? [], ({ service }) =>
+      wanted.some(({ Service }) => Service.Service === service) ? 'kept' : 'other',
+    )
+    if (other.length === 0) return
+    await transact(client, other.map(deletionOf))
+    this.#registered.set(uid, kept)
   }
 
   async #writePod(client: HttpClient, uid: string, registrations: readonly Registration[]): Promise<void> {
@@ -167,7 +218,7 @@ export class PodCatalog {
     const gone = held.filter((instance) => !wanted.some(isSameInstance(instance)))
     const changed = registrations.filter(({ Node, Service }) => !held.some(isUnchanged(instanceOf(Node, Service))))
     const operations = [
-      ...gone.map(({ node, id }) => ({ Service: { Verb: 'delete', Node: node, Service: { ID: id } } })),
+      ...gone.map(deletionOf),
       ...changed
         .slice(0, 1)
         .map(({ Node, Address, NodeMeta }) => ({ Node: { Verb: 'set', Node: { Node, Address, Meta: NodeMeta } } })),
@@ -178,13 +229,14 @@ export class PodCatalog {
     ]
     if (operations.length === 0) return
     // Clear the cached hashes: until the response arrives, it is unknown which registrations the catalog holds.
+    const replaced = held.filter(
+      (old) => !wanted.some((now) => isSameInstance(old)(now) && old.service === now.service),
+    )
     this.#registered.set(
       uid,
-      [...gone, ...wanted].map((instance) => ({ ...instance, content: '' })),
+      [...replaced, ...wanted].map((instance) => ({ ...instance, content: '' })),
     )
-    for (let at = 0; at < operations.length; at += MAX_TXN_OPERATIONS) {
-      await transact(client, operations.slice(at, at + MAX_TXN_OPERATIONS))
-    }
+    await transact(client, operations)
     if (wanted.length === 0) this.#registered.delete(uid)
     else this.#registered.set(uid, wanted)
     this.ids.releaseAdditional(uid, (id) => wanted.some((instance) => instance.id === id))
@@ -192,17 +244,35 @@ export class PodCatalog {
 }
 
 /** @throws API_STATUS with the reason of the first failed operation; errors from reaching the servers */
-async function transact(client: HttpClient, body: readonly object[]): Promise<void> {
-  const request = { method: 'PUT', path: '/v1/txn' }
-  const { status: statusCode, body: answer } = await client.request(request.method, request.path, { body })
-  if (statusCode === 200) return
-  const text = answer.toString('utf8')
-  const { Errors } = TxnErrors.fromJson(statusCode === CONFLICT ? JSON.parse(text) : {}, '', { unknownKeys: 'skip' })
-  throw clientError('API_STATUS', { ...request, statusCode, body: Errors?.[0]?.What ?? text.trim() })
+async function transact(client: HttpClient, operations: readonly object[]): Promise<void> {
+  const { method, path } = TXN_REQUEST
+  for (let at = 0; at < operations.length; at += MAX_TXN_OPERATIONS) {
+    const body = operations.slice(at, at + MAX_TXN_OPERATIONS)
+    const { status: statusCode, body: answer } = await client.request(method, path, { body })
+    if (statusCode === 200) continue
+    const text = answer.toString('utf8')
+    const { Errors } = TxnErrors.fromJson(statusCode === CONFLICT ? JSON.parse(text) : {}, '', { unknownKeys: 'skip' })
+    throw clientError('API_STATUS', { ...TXN_REQUEST, statusCode, body: Errors?.[0]?.What ?? text.trim() })
+  }
 }
 
-function withContent(registration: Registration): Registration {
-  const content = hash('sha256', JSON.stringify(registration)).slice(0, 16)
-  const { Service } = registration
-  return { ...registration, Service: { ...Service, Meta: { ...Service.Meta, [CONTENT_HASH_META]: content } } }
+/**
+ * Adds each registration's hash to its meta.
+ *
+ * @throws API_STATUS as the servers would, if the registrations are too large. A pod's tags and meta are repeated in
+ *   each of them, so one request could otherwise exhaust the controller's memory.
+ */
+function withContents(registrations: readonly Registration[]): readonly Registration[] {
+  let characters = 0
+  return registrations.map((registration) => {
+    const text = JSON.stringify(registration)
+    characters += text.length
+    if (characters > MAX_POD_CHARACTERS) {
+      const body = `the pod's registrations exceed ${MAX_POD_CHARACTERS} bytes; shorten its tags, meta or upstreams`
+      throw clientError('API_STATUS', { ...TXN_REQUEST, statusCode: TOO_LARGE, body })
+    }
+    const { Service } = registration
+    const Meta = { ...Service.Meta, [CONTENT_HASH_META]: hash('sha256', text).slice(0, 16) }
+    return { ...registration, Service: { ...Service, Meta } }
+  })
 }

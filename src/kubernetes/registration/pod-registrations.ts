@@ -215,9 +215,6 @@ export class PodRegistrations {
           reason: messageOf(error),
         })
         report(uid, refused)
-        // A run stops after many rejections, so rejected pods wait behind the others.
-        pending.delete(uid)
-        pending.add(uid)
         return refused
       })
       return errors[0]

@@ -1,0 +1,90 @@
+/**
+ * Tests that a pod or registration of one tenant neither keeps services that it has left nor disturbs other pods.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { HttpClient, healthOf } from '#client'
+import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY } from '#mesh'
+import { eventually } from '../../../test/support/eventually.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { PodCatalog } from './pod-catalog.ts'
+import type { Registration } from './pod-instances.ts'
+import { type PodFields, TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
+
+/** Envoy cannot listen on one port for two upstreams. */
+const INVALID = { annotations: { 'connect-service-upstreams': 'a:1,b:1' } }
+
+/** The registrations of a namespaced pod that the Service of its name selects. */
+function registrationsOf(key: string, fields: PodFields = {}, nameMigration = ''): readonly Registration[] {
+  const cluster = new TestCluster({ qualifiedNames: true, nameMigration })
+  cluster.put(testService(key.replace(/-.*/, '')), testPod(key, fields)).sync()
+  return [...cluster.registered.values()].flat()
+}
+
+test('pods in the catalog of a real server', { timeout: 120_000 }, async (context) => {
+  const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const client = new HttpClient({ address: server.client.address })
+  context.after(() => client.close())
+  const catalog = new PodCatalog('consul')
+  await eventually('the server is ready', () => catalog.read(client))
+  const write = (uid: string, registrations: readonly Registration[]) =>
+    catalog.write(
+      client,
+      new Set([uid]),
+      () => false,
+      () => registrations,
+    )
+  const count = async (service: string) => (await client.get(healthOf(service))).length
+
+  await context.test('a rejected pod still loses its flat name at the end of a migration', async () => {
+    for (const step of ['prepare', 'switch']) {
+      assert.deepEqual(await write('pay', registrationsOf('a/pay-1', {}, step)), [])
+      assert.equal((await write('pay', registrationsOf('a/pay-1', INVALID, step))).length, 1)
+      assert.deepEqual([await count('pay'), await count('a_pay')], [1, 1])
+      assert.equal((await write('pay', registrationsOf('a/pay-1', INVALID))).length, 1)
+      assert.deepEqual([await count('pay'), await count('pay-sidecar-proxy')], [0, 0])
+    }
+    assert.equal(await count('a_pay'), 1)
+  })
+
+  await context.test('registrations beyond the size limit are rejected without a request', async (inner) => {
+    const request = inner.mock.method(client, 'request')
+    const annotations = { 'service-tags': '$POD_NAME,'.repeat(2_000) }
+    const [rejection] = await write('big', registrationsOf(`a/big-${'x'.repeat(200)}`, { annotations }))
+    assert.match(String(rejection?.error), /registrations exceed 524288 bytes/)
+    assert.equal(request.mock.callCount(), 0)
+  })
+
+  await context.test('a new pod is written before the pods that were rejected', async () => {
+    const [bad, good] = [registrationsOf('a/bad-1', INVALID), registrationsOf('b/new-1')]
+    const pending = new Set(Array.from({ length: 100 }, (_, at) => `bad-${at}`))
+    const run = () =>
+      catalog.write(
+        client,
+        pending,
+        () => false,
+        (uid) => (uid === 'new' ? good : bad),
+      )
+    await run()
+    await run()
+    pending.add('new')
+    await run()
+    assert.equal(await count('b_new'), 1)
+  })
+
+  await context.test("another service's list of additional proxies does not change a pod's ID", async () => {
+    await write('web', registrationsOf('a/web-1'))
+    // Without a pod UID, service:write is enough for this registration.
+    const proxy = {
+      DestinationServiceName: 'b_x',
+      Config: { [ADDITIONAL_PROXIES_CONFIG]: ['web-1-web-sidecar-proxy'] },
+    }
+    const Meta = { 'managed-by': POD_MANAGED_BY }
+    const Service = { Kind: 'connect-proxy', Service: 'b_x-sidecar-proxy', Port: 20_000, Meta, Proxy: proxy }
+    await client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1-virtual', SkipNodeUpdate: true, Service } })
+    const restarted = new PodCatalog('consul')
+    await restarted.read(client)
+    const owner = { node: 'n1-virtual', namespace: 'a', pod: 'web-1', uid: 'uid-a-web-1', index: 0 }
+    assert.equal(restarted.ids.idOf(owner, 'web'), 'web-1-web')
+  })
+})
