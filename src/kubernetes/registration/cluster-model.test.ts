@@ -21,7 +21,7 @@ test('after random changes, the incremental result equals that of a new controll
       const putPod = () =>
         cluster.put(
           testPod(pod, {
-            ...{ labels: { app: any(...NAMES) }, podIP: `10.1.0.${number}`, isReady: any(true, true, false) },
+            ...{ labels: { app: any(...NAMES) }, podIP: `10.1.0.${any(1, 2)}`, isReady: any(true, true, false) },
             ...{
               isFlat: namespace === 'default' && number === 1,
               ports: any<Record<string, number>>({}, { http: 8080, other: 90 }),
@@ -70,4 +70,12 @@ test("a pod's change replans only that pod and its Service", () => {
     cluster.put(testService(`a/s${number % 40}`), testPod(`a/s${number % 40}-${number}`))
   cluster.sync()
   assert.equal(cluster.put(testPod('a/s7-7', { isReady: false }), testSlice('a/s7', ['10.1.0.1'])).sync(), 2)
+})
+
+test('a pod follows its EndpointSlice after the previous holder of its IP is deleted', () => {
+  const cluster = new TestCluster({ qualifiedNames: true })
+  cluster.put(testService('a/db', undefined, { selector: {} }), testPod('a/new'), testPod('a/old')).sync()
+  cluster.deletePod('a/old')
+  cluster.sync()
+  assert.deepEqual(cluster.put(testSlice('a/db', ['10.1.0.1'])).sidecarTexts('a/new'), ['a_db:8080'])
 })

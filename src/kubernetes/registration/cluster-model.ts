@@ -52,8 +52,8 @@ export class ClusterModel {
   readonly #settings: InjectionSettings
   readonly #release: PodRegistrationSettings
   readonly #pods = new Map<string, MeshPod>()
-  /** Pod UIDs by `namespace/address`. */
-  readonly #podsByAddress = new Map<string, string>()
+  /** Pod UIDs by `namespace/address`. A stopped pod may still report an address that a new pod already has. */
+  readonly #podsByAddress = new SetMap<string>()
   /** By pod UID. The `warning` of a plan without instances says why the pod is rejected. */
   readonly #plans = new Map<string, PodPlan>()
   readonly #members = new SetMap<PodPlan>()
@@ -87,13 +87,12 @@ export class ClusterModel {
     if (before !== undefined) {
       this.#pods.delete(uidOf(before))
       this.#stalePods.add(uidOf(before))
-      for (const key of addressKeys(before))
-        if (this.#podsByAddress.get(key) === uidOf(before)) this.#podsByAddress.delete(key)
+      for (const key of addressKeys(before)) this.#podsByAddress.delete(key, uidOf(before))
     }
     if (now === undefined) return
     this.#pods.set(uidOf(now), now)
     this.#stalePods.add(uidOf(now))
-    if (isRegistrable(now)) for (const key of addressKeys(now)) this.#podsByAddress.set(key, uidOf(now))
+    if (isRegistrable(now)) for (const key of addressKeys(now)) this.#podsByAddress.add(key, uidOf(now))
   }
 
   readonly onService = (now: SelectingService | undefined, before: SelectingService | undefined): void => {
@@ -129,8 +128,7 @@ export class ClusterModel {
 
   #touchListed(slice: EndpointSlice): void {
     for (const key of endpointKeysOf(slice)) {
-      const uid = this.#podsByAddress.get(key)
-      if (uid !== undefined) this.#stalePods.add(uid)
+      for (const uid of this.#podsByAddress.get(key)) this.#stalePods.add(uid)
     }
   }
 
