@@ -151,3 +151,15 @@ test("flat names end with the migration, while the user's binding rules keep wor
     [['api'], [], ['prod_web']],
   )
 })
+
+test("a token from before the migration is not kept because its login names another namespace's pod", async (context) => {
+  const { manager, ruleIds, register, login, writable } = await cluster(context, [ACCOUNT_RULE])
+  const forged = await login(EVIL, { pod: 'default/api-1', uid: 'uid-3' })
+  const sidecar = sidecarOf({ ...API, namespace: 'default', uid: 'uid-3' }, 'api')
+  const Meta = { ...sidecar.Service.Meta, 'k8s-namespaced-pod': 'true' }
+  await register({ ...sidecar, Service: { ...sidecar.Service, Meta } })
+  assert.deepEqual(await writable(forged), ['api'])
+  await manager.expect('DELETE', `/v1/acl/binding-rule/${ruleIds[0]}`)
+  await deleteFlatNameTokens(manager, POD_METHOD)
+  await assert.rejects(writable(forged), /ACL not found/)
+})

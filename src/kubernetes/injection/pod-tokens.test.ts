@@ -6,7 +6,8 @@ import { createServer } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
 import { HttpClient } from '#client'
-import { deleteOrphanedTokens } from './pod-tokens.ts'
+import type { KubeApi } from '../api/kube-api.ts'
+import { deleteOrphanedTokens, podExists } from './pod-tokens.ts'
 
 const OLD = '2026-01-01T00:00:00Z'
 const GONE_POD = { Namespace: 'shop', Name: 'old', UID: '2' }
@@ -77,4 +78,24 @@ test('deleteOrphanedTokens() keeps recent tokens, whose pod may not be known yet
     async () => false,
   )
   assert.deepEqual(deleted, [])
+})
+
+test('podExists() compares name and UID, and sends only valid names to the API server', async () => {
+  const asked: string[] = []
+  const list = async (_: unknown, namespace: string, { fieldSelector }: { readonly fieldSelector: string }) => {
+    asked.push(`${namespace} ${fieldSelector}`)
+    if (namespace === 'down') throw new Error('the API server is unreachable')
+    return { items: [{ metadata: { name: 'web', uid: '1' } }] }
+  }
+  const exists = (pod: string, uid?: string, only?: string) =>
+    podExists({ list } as unknown as KubeApi, { pod, ...(uid === undefined ? {} : { uid }) }, only)
+  for (const pod of ['', 'shop', '/web', '../web', 'shop/web,status.phase=Running', `shop/${'x'.repeat(254)}`])
+    assert.equal(await exists(pod), false, pod)
+  assert.equal(await exists('shop/web', '1', 'consul'), false)
+  assert.deepEqual(asked, [])
+  assert.deepEqual([await exists('shop/web', '1'), await exists('shop/web', undefined, 'shop')], [true, true])
+  assert.deepEqual([await exists('shop/web', '0'), await exists('shop/db')], [false, false])
+  assert.equal(asked[0], 'shop metadata.name=web')
+  // An unknown answer must not count as a deleted pod.
+  await assert.rejects(exists('down/web'), /unreachable/)
 })

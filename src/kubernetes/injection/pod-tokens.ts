@@ -8,6 +8,7 @@ import { ACLTokenListStub, string, struct } from '#codec'
 import { isNamespaceName, POD_UID_META } from '#mesh'
 import type { KubeApi } from '../api/kube-api.ts'
 import { PODS, type Pod } from '../api/resources.ts'
+import { NAMESPACED_POD_META } from '../registration/pod-instances.ts'
 
 /** Tokens newer than this are skipped, since their pods have just started. */
 const MIN_TOKEN_AGE_MS = 5 * 60_000
@@ -87,7 +88,7 @@ export async function deleteOrphanedTokens(
 /**
  * Deletes the tokens that got a service identity from the binding rule for flat names, which no longer exists. A flat
  * name now belongs to the `default` namespace. A token is kept if one of the user's binding rules could have granted
- * the identity, or for as long as the controller registers the token's pod under that name.
+ * the identity, or for as long as the controller registers the token's pod as a flat pod of that name.
  *
  * @throws the errors of the servers
  */
@@ -124,7 +125,8 @@ async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, s
     path: `/v1/catalog/connect/${segment(service)}`,
     kind: listOf(struct('Instance', { Node: string })),
   }
-  const filter = `ServiceMeta["${POD_UID_META}"] == "${login.uid}"`
+  // A login without a pod-bound credential can name any pod. A namespaced pod never needs a service identity.
+  const filter = `ServiceMeta["${POD_UID_META}"] == "${login.uid}" and "${NAMESPACED_POD_META}" not in ServiceMeta`
   return (await client.get(instances, { query: { filter } })).length > 0
 }
 
