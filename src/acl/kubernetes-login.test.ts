@@ -212,3 +212,28 @@ test('prepareAuthMethod() rejects the recorded invalid requests and unusable con
   }
   assert.throws(() => write({ Name: 'k8s', Type: 'jwt', Config: {} }, true, stored), /type is not permitted/)
 })
+
+test('whatever the claims are, a login names a pod only by bounded strings, in the reviewed namespace', async () => {
+  const transport: HttpTransport = async ({ method }) => ({
+    status: 200,
+    body: JSON.stringify(method === 'POST' ? GOOD_REVIEW : ACCOUNT),
+  })
+  const method = methodOf({ url: 'https://127.0.0.1', caPem: createdCa }, transport)
+  const random = seededRandom(36)
+  const any = <T>(...items: readonly T[]): T => items[random.int(items.length)] as T
+  const value = () => any<unknown>('web-1', 'web-1', 'u-2', 'u-2', '', 'x'.repeat(254), 7, null, ['web'], { name: 'a' })
+  const textOf = (given: unknown) => (typeof given === 'string' ? given : '')
+  let bound = 0
+  for (let round = 0; round < 1_000; round++) {
+    const [name, uid, node] = [value(), value(), value()]
+    const json = JSON.stringify({ 'kubernetes.io': { namespace: 'other', pod: { name, uid }, node: { name: node } } })
+    const claims = any(json, json, json.slice(0, 1 + random.int(json.length - 1)), `[${json}]`, '['.repeat(5_000))
+    const { pod } = await method.login(`e30.${Buffer.from(claims).toString('base64url')}.sig`)
+    const wanted = { Namespace: 'default', Name: textOf(name), UID: textOf(uid), Node: textOf(node) }
+    const isBounded = Object.values(wanted).every(({ length }) => length <= 253)
+    const isValid = claims === json && wanted.Name !== '' && wanted.UID !== '' && isBounded
+    assert.deepEqual(pod, isValid ? wanted : undefined, claims)
+    if (isValid) bound++
+  }
+  assert.ok(bound > 20)
+})

@@ -64,6 +64,23 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     assert.deepEqual(await policiesOf('consul-controller'), ['controller-policy'])
   })
 
+  await context.test("a change of naming replaces the controller's binding rule, and keeps an operator's", async () => {
+    const reviewer = { caPem: createCertificateAuthority({}, { clock: systemClock }).certPem, jwt: 'e30.e30.x' }
+    const AuthMethod = 'consul-k8s-auth-method'
+    await put('binding-rule', { AuthMethod, Description: 'mine', BindType: 'service', BindName: 'web' })
+    const rulesWith = async (qualifiedNames: boolean, nameMigration = '') => {
+      const wanted = desiredAcl({ ...settings, injection: { ...settings.injection, qualifiedNames, nameMigration } })
+      const roles = await reconcileRoles(client, wanted)
+      await reconcileAuthMethods(client, withActualRoleNames(roles, wanted.here), reviewer)
+      const rules = await client.get(BINDING_RULES, { query: { authmethod: AuthMethod } })
+      return rules.map(({ Description }) => Description).sort()
+    }
+    const [ofAccounts, ofPods] = ['Kubernetes binding rule', 'Kubernetes pod binding rule']
+    assert.deepEqual(await rulesWith(true, 'prepare'), [ofAccounts, ofPods, 'mine'])
+    assert.deepEqual(await rulesWith(true), [ofPods, 'mine'])
+    assert.deepEqual(await rulesWith(false), [ofAccounts, 'mine'])
+  })
+
   await context.test('the anonymous token keeps the links that an operator added', async () => {
     const path = 'token/00000000-0000-0000-0000-000000000002'
     await put(path, { Roles: [{ Name: 'consul-billing-acl-role' }], ServiceIdentities: [{ ServiceName: 'web' }] })
