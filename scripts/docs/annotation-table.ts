@@ -61,8 +61,13 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'transparent-proxy-expose-metrics': [
       'boolean',
-      '`true`',
-      "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. Applies if `enable-metrics` is off.",
+      '`global.enableConsulNamespaces`',
+      "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. With `enable-metrics`, it is merged with the sidecar's metrics.",
+    ],
+    'transparent-proxy-expose-prestop': [
+      'boolean',
+      '`global.enableConsulNamespaces`',
+      'Whether `preStop` hooks with `httpGet` are rewritten too. Any client that can reach the pod can then call them.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
@@ -132,17 +137,17 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'enable-metrics-merging': [
       'boolean',
-      '`true` if the pod has `prometheus.io/scrape`, otherwise `connectInject.metrics.defaultEnableMerging`',
+      '`true` if the pod exposes its own metrics, otherwise `connectInject.metrics.defaultEnableMerging`',
       "Whether to serve the application's metrics together with the sidecar's. Requires `enable-metrics`.",
     ],
     'service-metrics-port': [
       'port number or name',
-      '`prometheus.io/port`, then the service port',
+      '`prometheus.io/port` if the pod exposes its own metrics, otherwise the service port',
       "The port of the application's metrics, for merging.",
     ],
     'service-metrics-path': [
       'path',
-      '`prometheus.io/path`, then `/metrics`',
+      '`prometheus.io/path` if the pod exposes its own metrics, otherwise `/metrics`',
       "The path of the application's metrics, for merging.",
     ],
   },

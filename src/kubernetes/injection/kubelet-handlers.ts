@@ -28,6 +28,8 @@ export interface RewriteOptions {
   readonly directPorts: readonly number[]
   /** How long Envoy holds the request of a preStop hook. */
   readonly drainSeconds: number
+  /** Whether preStop hooks are rewritten. A pod with a postStart hook cannot start unless that hook is. */
+  readonly exposesPreStop: boolean
 }
 
 /** Returns the probes and hooks that would not reach the application as they are written. */
@@ -42,7 +44,7 @@ export function handlersToRewrite({ spec }: InjectablePod, options: RewriteOptio
       if (written === undefined || action === undefined || ('host' in action && action.host)) return []
       const port = portOf([container, ...containers], action.port)
       const isDirect = options.directPorts.includes(port) && (isHook || written.tcpSocket !== undefined)
-      if (port === 0 || isDirect) return []
+      if (port === 0 || isDirect || (field === 'preStop' && !options.exposesPreStop)) return []
       const ports = { port, listenerPort: FIRST_HANDLER_PORT[field] + index }
       const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
       const { exposedPath, ...change } = rewrite(written, ports, delayMs)

@@ -28,21 +28,31 @@ export function annotatedMetrics({
 }
 
 /**
+ * Whether the endpoint in the pod's own `prometheus.io` annotations is served without mTLS. Earlier releases kept it
+ * behind mTLS, so a flat pod must ask for it.
+ *
+ * @throws ANNOTATION_INVALID
+ */
+export const exposesMetrics = ({ metadata }: InjectablePod, { qualifiedNames }: InjectionSettings): boolean =>
+  new Annotations(metadata.annotations).bool('transparent-proxy-expose-metrics', qualifiedNames)
+
+/**
  * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's
- * `prometheus.io` annotations, so the endpoint that they named is merged by default.
+ * `prometheus.io` annotations, so the endpoint that they named is merged by default if it may be exposed.
  *
  * @param sidecar - the sidecar's own metrics port, and the port of the pod's service
  * @throws ANNOTATION_INVALID
  */
 export function mergedMetrics(
   pod: InjectablePod,
-  { metrics }: InjectionSettings,
+  settings: InjectionSettings,
   sidecar: { readonly metricsPort: number; readonly servicePort: number },
 ): MetricsEndpoint | undefined {
   const annotations = new Annotations(pod.metadata.annotations)
-  const found = annotatedMetrics(pod)
-  const isOwnPort = pod.metadata.annotations?.['prometheus.io/port'] !== String(sidecar.metricsPort)
-  const own = found?.isTls === false && isOwnPort ? found : undefined
+  const { metrics } = settings
+  const found = exposesMetrics(pod, settings) ? annotatedMetrics(pod) : undefined
+  // Envoy would fetch its own port without end.
+  const own = found?.isTls === false && found.port !== sidecar.metricsPort ? found : undefined
   const isShown = annotations.bool('enable-metrics', metrics.enabled)
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)
   const annotated = annotations.text('service-metrics-port')
@@ -58,12 +68,10 @@ export function mergedMetrics(
  * endpoint gets none, because the listener would expose it in plaintext.
  *
  * @param directPorts - the inbound ports that need no mTLS anyway
- * @throws ANNOTATION_INVALID
  */
 export function scrapeListeners(pod: InjectablePod, directPorts: readonly number[]): readonly PodListener[] {
   const own = annotatedMetrics(pod)
-  const isExposed = new Annotations(pod.metadata.annotations).bool('transparent-proxy-expose-metrics', true)
-  if (!isExposed || own === undefined || own.isTls || directPorts.includes(own.port)) return []
+  if (own === undefined || own.isTls || directPorts.includes(own.port)) return []
   const target = own.path.split('?')[0] ?? ''
   return [PodListener.of({ kind: 'scrape', listenerPort: APPLICATION_METRICS_PORT, port: own.port, target })]
 }

@@ -7,7 +7,7 @@ import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG, type PodListener, podListene
 import { Annotations, INJECTION_KEYS, invalidAnnotation } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { handlersToRewrite, type RewrittenHandler } from './kubelet-handlers.ts'
-import { type MetricsEndpoint, mergedMetrics, scrapeListeners } from './pod-metrics.ts'
+import { exposesMetrics, type MetricsEndpoint, mergedMetrics, scrapeListeners } from './pod-metrics.ts'
 import { type InjectablePod, portOf } from './pods.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
 import { drainSecondsOf } from './termination.ts'
@@ -215,8 +215,12 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = drainSecondsOf(pod, settings)
-  const rewrittenHandlers = transparentProxy && overwrites ? handlersToRewrite(pod, { directPorts, drainSeconds }) : []
-  const scraped = transparentProxy && !metrics.enabled ? scrapeListeners(pod, directPorts) : []
+  // Any client can call an exposed hook. Earlier releases kept it behind mTLS, so a flat pod must ask for it.
+  const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
+  const rewrite = { directPorts, drainSeconds, exposesPreStop }
+  const rewrittenHandlers = transparentProxy && overwrites ? handlersToRewrite(pod, rewrite) : []
+  const isScraped = transparentProxy && !metrics.enabled && exposesMetrics(pod, settings)
+  const scraped = isScraped ? scrapeListeners(pod, directPorts) : []
   return {
     rewrittenHandlers,
     exposedPaths: rewrittenHandlers.flatMap(({ exposedPath }) => exposedPath ?? []),

@@ -6,9 +6,9 @@ import { annotationWarnings, noEffect, SIDECAR_LIFECYCLE_NOTE } from './annotati
 import { Annotations, INJECT_KEY, isTrue } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { annotatedMetrics } from './pod-metrics.ts'
+import { annotatedMetrics, exposesMetrics } from './pod-metrics.ts'
 import { isNamespaceAllowed, type PodOptions, sidecarServices, usesNamespaceLabel } from './pod-options.ts'
-import type { InjectablePod } from './pods.ts'
+import { type InjectablePod, portOf } from './pods.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
 import { canDelayShutdown, drainSecondsOf } from './termination.ts'
 
@@ -28,6 +28,7 @@ export const injectedPodWarnings = (pod: InjectablePod, options: PodOptions, con
   ...annotationWarnings(pod.metadata.annotations),
   ...inactiveAnnotationWarnings(pod, options, context.settings),
   ...handlerWarnings(pod, options, context.settings),
+  ...metricsWarnings(pod, options, context.settings),
 ]
 
 function* startupWarnings({ metadata, spec }: InjectablePod, options: PodOptions, context: WarningContext) {
@@ -80,6 +81,7 @@ function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
 function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
   const { transparentProxy, metrics } = options
   const rules: readonly (readonly [prefix: string, isActive: boolean, reason: string])[] = [
+    ['transparent-proxy-expose-metrics', transparentProxy || metrics.enabled, 'transparent proxy is off'],
     ['transparent-proxy-', transparentProxy, 'transparent proxy is off'],
     ['prometheus-scrape-', metrics.enabled, 'it requires enable-metrics'],
     ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
@@ -88,8 +90,8 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, se
     ['sidecar-proxy-lifecycle-shutdown-grace-period-seconds', !settings.nativeSidecars, SIDECAR_LIFECYCLE_NOTE],
   ]
   for (const [name, value] of new Annotations(pod.metadata.annotations).all()) {
-    const rule = rules.find(([prefix, isActive]) => !isActive && name.startsWith(prefix))
-    if (rule !== undefined && value !== '' && value !== 'false') yield noEffect(name, rule[2])
+    const rule = rules.find(([prefix]) => name.startsWith(prefix))
+    if (rule?.[1] === false && value !== '' && value !== 'false') yield noEffect(name, rule[2])
   }
 }
 
@@ -98,14 +100,28 @@ function* handlerWarnings(pod: InjectablePod, options: PodOptions, settings: Inj
   for (const container of pod.spec.containers) {
     const { name } = container
     const isHeld = options.rewrittenHandlers.some((each) => each.container === name && each.field === 'preStop')
-    if (!isHeld && !canDelayShutdown(container, seconds))
+    const { httpGet } = container.lifecycle?.preStop ?? {}
+    if (!isHeld && httpGet !== undefined && !httpGet.host && needsMtls(options, portOf([container], httpGet.port)))
+      yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or let any client call it with transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes`
+    else if (!isHeld && !canDelayShutdown(container, seconds))
       yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod ends: run it with "sh -c", or keep serving for ${seconds} seconds`
   }
+}
+
+const needsMtls = ({ transparentProxy, excluded }: PodOptions, port: number): boolean =>
+  transparentProxy && !excluded.inboundPorts.includes(port)
+
+function* metricsWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
   const own = annotatedMetrics(pod)
   if (own?.isTls && options.metrics.enabled)
     yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape them'
-  else if (own?.isTls && options.transparentProxy && !options.excluded.inboundPorts.includes(own.port))
+  else if (own?.isTls && needsMtls(options, own.port))
     yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
+  const { enabled, port, program } = options.metrics
+  if (own?.isTls !== false || exposesMetrics(pod, settings)) return
+  const isHidden = enabled ? program === undefined && own.port !== port : needsMtls(options, own.port)
+  if (isHidden && new Annotations(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
+    yield 'Prometheus does not get the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'
 }
 
 /** Explains why a pod gets no sidecar although its annotation, its label or its namespace's label asks for one. */

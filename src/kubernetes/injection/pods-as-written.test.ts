@@ -68,6 +68,7 @@ test('probes and hooks get listeners that bypass redirection, and that the store
       readinessProbe: { tcpSocket: { port: 'http' }, periodSeconds: 4 },
       lifecycle: { postStart: { httpGet: { port: 9000 } }, preStop: { httpGet: { path: '/drain', port: 9000 } } },
     }),
+    contextOf({ qualifiedNames: true }),
   )
   assert.deepEqual(listenersOf(pod), [
     ...['20300 request 8080/health?full=1', '20400 connect 8080/ready'],
@@ -125,7 +126,12 @@ test("an application's own preStop hook is delayed if it names a shell, and othe
 })
 
 test("the application's own Prometheus annotations lead to its metrics, with and without the sidecar's", () => {
-  const own = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9102', 'prometheus.io/path': '/prom' }
+  const own = {
+    'prometheus.io/scrape': 'true',
+    'prometheus.io/port': '9102',
+    'prometheus.io/path': '/prom',
+    'transparent-proxy-expose-metrics': 'true',
+  }
   const portOf = ({ metadata }: InjectablePod) => metadata.annotations?.['prometheus.io/port']
   const exposed = stored(podWith({}, own))
   assert.deepEqual([portOf(exposed), ...listenersOf(exposed)], ['20299', '20299 scrape 9102/prom'])
@@ -143,6 +149,33 @@ test("the application's own Prometheus annotations lead to its metrics, with and
     const pod = stored(podWith({}, { ...own, ...more }))
     assert.deepEqual([portOf(pod), ...listenersOf(pod)], ['9102'])
   }
+})
+
+test("a flat pod's metrics and preStop hook stay behind mTLS unless the pod asks", () => {
+  const own = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9102' }
+  const hook = { lifecycle: { preStop: { httpGet: { path: '/quit', port: 8080 } } } }
+  const namespaced = contextOf({ qualifiedNames: true })
+  const both = ['20900 request 8080/quit', '20299 scrape 9102/metrics']
+  const exposing = (value: string) =>
+    podWith(hook, { ...own, 'transparent-proxy-expose-metrics': value, 'transparent-proxy-expose-prestop': value })
+  const flat = stored(podWith(hook, own))
+  assert.deepEqual(listenersOf(flat), [])
+  assert.partialDeepStrictEqual(flat, { metadata: { annotations: own }, spec: { containers: [hook] } })
+  assert.match(warningsOf(podWith(hook, own)), /expose-prestop.*\n.*expose-metrics/)
+  assert.deepEqual(listenersOf(stored(exposing('true'))), both)
+  assert.equal(warningsOf(exposing('true')), '')
+  assert.deepEqual(listenersOf(stored(podWith(hook, own), namespaced)), both)
+  assert.deepEqual(listenersOf(stored(exposing('false'), namespaced)), [])
+
+  const mergedPort = (more: Record<string, string>, context = contextOf()) =>
+    /metrics-url=.*?:(\d+)/.exec(
+      String(commandOf(stored(podWith({}, { ...own, 'enable-metrics': 'true', ...more }), context), 0)),
+    )?.[1]
+  assert.equal(mergedPort({}), undefined)
+  assert.equal(mergedPort({ 'enable-metrics-merging': 'true' }), '8080')
+  assert.equal(mergedPort({}, namespaced), '9102')
+  assert.equal(mergedPort({ 'transparent-proxy-expose-metrics': 'false' }, namespaced), undefined)
+  assert.equal(mergedPort({ 'prometheus.io/port': '', 'prometheus-scrape-port': '8080' }, namespaced), undefined)
 })
 
 test("extra arguments are split as in a shell, and replace the injector's flags", () => {

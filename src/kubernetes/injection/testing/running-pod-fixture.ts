@@ -46,7 +46,7 @@ export function runningPod({ name, podIPs, clusterIPs, hostIP, servers }: Runnin
  */
 export function injectedSidecar(written: InjectablePod, freePort: () => number | undefined) {
   const metrics = { ...SETTINGS.metrics, enabled: false }
-  const settings = { ...SETTINGS, overwriteProbes: true, drainSeconds: 1, metrics }
+  const settings = { ...SETTINGS, qualifiedNames: true, overwriteProbes: true, drainSeconds: 1, metrics }
   const servers = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
   const pod = injectedPod(written, podOptions(written, {}, settings), settings, servers)
   const options = podOptions(pod, {}, settings)
