@@ -198,9 +198,13 @@ test("on OpenShift the chart's pods name no user or group, and the webhook's por
   }
   const fixed = /(runAsUser|runAsGroup|fsGroup)\\*"?: ?\d/
   assert.match(JSON.stringify(await render(values)), fixed)
-  const text = JSON.stringify(
-    await render({ ...values, global: { openshift: enabled }, controller: { webhookPort: 10_250 } }),
-  )
+  const openShift = { ...values, global: { openshift: enabled }, controller: { webhookPort: 10_250 } }
+  const elsewhere = JSON.stringify(await render(openShift))
+  assert.match(elsewhere, fixed)
+  assert.match(elsewhere, /openshift\\":false/)
+  assert.match(elsewhere, /global\.openshift\.enabled: the cluster has no API/)
+  const text = JSON.stringify(await render(openShift, ['--api-versions=security.openshift.io/v1']))
+  assert.match(text, /openshift\\":true/)
   assert.doesNotMatch(text, fixed)
   assert.match(text, /-webhook-port=10250.*"containerPort":10250/)
   await assert.rejects(render({ controller: { webhookPort: 443 } }), /webhookPort is 443/)

@@ -104,10 +104,18 @@ The Hanse image. The default replaces a Consul image from values written for Con
 {{- if eq (toString $value) "-" -}}{{- if $root.Values.global.enabled -}}true{{- end -}}{{- else if $value -}}true{{- end -}}
 {{- end -}}
 
+{{/*
+Returns "true" if global.openshift.enabled applies. Earlier releases ignored the value, so it may be set on other platforms, where nothing
+assigns users or UID ranges.
+*/}}
+{{- define "hanse.onOpenShift" -}}
+{{- if and .Values.global.openshift.enabled (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}true{{- end -}}
+{{- end -}}
+
 {{/* Pod and container security contexts that satisfy the "restricted" Pod Security Standard. */}}
 {{- define "hanse.podSecurity" -}}
 runAsNonRoot: true
-{{- if not .Values.global.openshift.enabled }}
+{{- if not (include "hanse.onOpenShift" .) }}
 runAsUser: 1000
 runAsGroup: 1000
 fsGroup: 1000
@@ -193,7 +201,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "qualifiedNames" (eq (include "hanse.qualifiedNames" .) "true") "nameMigration" (default "" $inject.consulNamespaces.migration)
       "transparentProxy" $inject.transparentProxy.defaultEnabled "overwriteProbes" $inject.transparentProxy.defaultOverwriteProbes
       "namespaceLabel" $inject.namespaceLabel "sidecarFirst" $inject.sidecarProxy.beforeInitContainers
-      "openshift" .Values.global.openshift.enabled
+      "openshift" (eq (include "hanse.onOpenShift" .) "true")
       "redirectIPv6" $inject.transparentProxy.defaultRedirectIPv6
       "redirectorPort" (ternary (int $inject.cni.port) 0 $inject.cni.enabled)
       "nativeSidecars" (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version)

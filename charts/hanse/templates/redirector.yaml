@@ -25,7 +25,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get]
-  {{- if .Values.global.openshift.enabled }}
+  {{- if include "hanse.onOpenShift" . }}
   - apiGroups: [security.openshift.io]
     resources: [securitycontextconstraints]
     resourceNames: [privileged]
