@@ -5,7 +5,7 @@ import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
 import { gatewayDefinition } from '#proxy'
-import { buildBootstrap } from '#xds'
+import { type BootstrapOptions, buildBootstrap } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import { clientOptions } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
@@ -106,7 +106,7 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
 }
 
 /** Parses the `-prometheus-*` flags, which `k8s pod-init` accepts too. @throws FLAG_VALUE */
-export function prometheusSettings(flags: Flags) {
+export function prometheusSettings(flags: Flags): BootstrapOptions['prometheus'] {
   return {
     path: flags.string('prometheus-scrape-path') ?? METRICS_PATH,
     backendPort: flags.number('prometheus-backend-port'),

@@ -105,7 +105,12 @@ async function transparentPod(context: TestContext) {
   const Service = {
     ...{ Kind: 'connect-proxy', ID: 'shop-1-sidecar-proxy', Service: 'shop-sidecar-proxy', Port: 20_000 },
     Meta: { 'pod-name': 'shop-1', 'k8s-namespace': 'default' },
-    Proxy: { DestinationServiceName: 'shop', Mode: 'transparent' },
+    Address: '127.0.0.2',
+    Proxy: {
+      DestinationServiceName: 'shop',
+      Mode: 'transparent',
+      Config: { envoy_prometheus_bind_addr: '127.0.0.2:20200' },
+    },
   }
   const body = { Node: 'n1-virtual', Address: '127.0.0.1', Service }
   await server.client.expect('PUT', '/v1/catalog/register', { body })
@@ -113,15 +118,27 @@ async function transparentPod(context: TestContext) {
   context.after(() => rmSync(folder, { recursive: true }))
   writeFileSync(join(folder, 'nft'), '#!/bin/sh\n/bin/cat >> "$0.rules"\n')
   chmodSync(join(folder, 'nft'), 0o755)
-  const prepare = (address = server.agent.ports.http[0]) => {
+  const prepare = (address = server.agent.ports.http[0], more: readonly string[] = []) => {
     const words = ['k8s', 'pod-init', '-pod=default/shop-1', '-node=n1', `-folder=${folder}`, '-proxy-uid=5995']
     const [stdout, stderr] = [new PassThrough().resume(), new PassThrough().resume()]
     const streams = { stdin: Readable.from([]), stdout, stderr, signal: AbortSignal.timeout(20_000) }
-    return run([...words, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], { env: { PATH: folder }, ...streams })
+    return run([...words, ...more, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], {
+      env: { PATH: folder },
+      ...streams,
+    })
   }
   const timesRedirected = () => readFileSync(join(folder, 'nft.rules'), 'utf8').match(/^delete table ip /gm)?.length
   return { folder, prepare, timesRedirected }
 }
+
+test("Envoy also looks for the application's metrics on the pod's IP", async (context) => {
+  const { folder, prepare } = await transparentPod(context)
+  assert.equal(await prepare(undefined, ['-prometheus-service-metrics-url=http://127.0.0.1:9102/metrics']), 0)
+  const { clusters } = JSON.parse(readFileSync(join(folder, 'envoy-bootstrap.json'), 'utf8')).static_resources
+  const at = (address: string) => ({ address: { socket_address: { address, port_value: 9102 } } })
+  const endpoint = { ...at('127.0.0.1'), additional_addresses: [at('127.0.0.2')] }
+  assert.partialDeepStrictEqual(clusters, [{ load_assignment: { endpoints: [{ lb_endpoints: [{ endpoint }] }] } }])
+})
 
 test('when the pod gets a new network namespace, its files are replaced and the rules are applied again', async (context) => {
   const { folder, prepare, timesRedirected } = await transparentPod(context)

@@ -6,7 +6,7 @@
  * killed, or in a new namespace after a node restart.
  */
 import { existsSync, readdirSync } from 'node:fs'
-import { isIPv6 } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import {
   Backoff,
@@ -199,6 +199,9 @@ async function fetchBootstrap(
   // Imported on demand, so that `hanse -help` does not load the xDS code.
   const { adminSocket, envoyBootstrap, prometheusSettings } = await import('../connect/envoy-run.ts')
   const socket = flags.bool('gateway') ? adminSocket(flags) : undefined
+  const { service, ...prometheus } = prometheusSettings(flags)
+  // The application may listen only on the pod's IP.
+  const hasFallback = service?.at.host === '127.0.0.1' && isIP(proxy.Address) !== 0
   const client = new HttpClient(http)
   try {
     const agent = new AgentApi(client, signal)
@@ -209,7 +212,7 @@ async function fetchBootstrap(
       // kubelet probes.
       ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: FIRST_READY_PORT + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
-      prometheus: prometheusSettings(flags),
+      prometheus: { ...prometheus, service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service },
       omitDeprecatedTags: false,
       login,
     })

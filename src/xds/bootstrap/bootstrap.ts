@@ -224,12 +224,15 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
+  const fallback = service?.fallbackHost ? addressAt({ ...service.at, host: service.fallbackHost }) : undefined
   return [
     ...[
       singleEndpointCluster(ADMIN_CLUSTER, endpointAt(admin), own),
       singleEndpointCluster(METRICS_BACKEND_CLUSTER, addressAt(backend), own),
     ].filter(({ name = '' }) => wanted.has(name)),
-    ...(service === undefined ? [] : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, addressAt(service.at), own)]),
+    ...(service === undefined
+      ? []
+      : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, addressAt(service.at), own, fallback)]),
   ]
 }
 

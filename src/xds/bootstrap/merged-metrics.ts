@@ -17,6 +17,8 @@ const TIMEOUT_MS = 4_000
 /** The application's metrics endpoint. */
 export interface ServiceMetrics {
   readonly at: HostPort
+  /** The IP address that Envoy tries if `at` refuses the connection. */
+  readonly fallbackHost?: string
   readonly path: string
 }
 

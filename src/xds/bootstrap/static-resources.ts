@@ -26,14 +26,24 @@ export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 
 export const addressAt = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
 
-/** Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS. */
-export function singleEndpointCluster(name: string, address: Address, more: Partial<Cluster>): Cluster {
+/**
+ * Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS.
+ *
+ * @param fallback - tried if `address` refuses the connection; both must be IP addresses
+ */
+export function singleEndpointCluster(
+  name: string,
+  address: Address,
+  more: Partial<Cluster>,
+  fallback?: Address,
+): Cluster {
+  const endpoint = { address, ...(fallback ? { additional_addresses: [{ address: fallback }] } : {}) }
   const host = address.socket_address?.address
   return {
     name,
     type: host === undefined || isIP(host) !== 0 ? 'STATIC' : 'STRICT_DNS',
     ...more,
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
   }
 }
 
