@@ -10,7 +10,7 @@ import { annotatedMetrics, exposesMetrics } from './pod-metrics.ts'
 import { isNamespaceAllowed, type PodOptions, sidecarServices, usesNamespaceLabel } from './pod-options.ts'
 import { type InjectablePod, portOf } from './pods.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
-import { canDelayShutdown, drainSecondsOf } from './termination.ts'
+import { canDelayShutdown, drainSecondsOf, sidecarShutdownSeconds } from './termination.ts'
 
 /** The parts of a Helm release that the warnings depend on. */
 export interface WarningContext {
@@ -87,7 +87,11 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, se
     ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
     ['service-metrics-', metrics.program !== undefined, 'it requires enable-metrics and enable-metrics-merging'],
     ['sidecar-proxy-before-init-containers', settings.nativeSidecars, 'it requires Kubernetes 1.29'],
-    ['sidecar-proxy-lifecycle-shutdown-grace-period-seconds', !settings.nativeSidecars, SIDECAR_LIFECYCLE_NOTE],
+    [
+      'sidecar-proxy-lifecycle-shutdown-grace-period-seconds',
+      !settings.nativeSidecars && sidecarShutdownSeconds(pod) !== undefined,
+      settings.nativeSidecars ? SIDECAR_LIFECYCLE_NOTE : 'it must be a number of seconds',
+    ],
   ]
   for (const [name, value] of new Annotations(pod.metadata.annotations).all()) {
     const rule = rules.find(([prefix]) => name.startsWith(prefix))

@@ -51,20 +51,24 @@ export function withDrain(container: Container, seconds: number): Container {
 }
 
 /**
+ * Returns how long an Envoy that is a regular container keeps running; undefined if the annotation names no such time.
+ * Earlier releases ignored the annotation, so an invalid value does not reject the pod.
+ */
+export function sidecarShutdownSeconds({ metadata }: InjectablePod): number | undefined {
+  const text = new Annotations(metadata.annotations).text('sidecar-proxy-lifecycle-shutdown-grace-period-seconds')
+  return /^\d{1,9}$/.test(text) ? Number(text) : undefined
+}
+
+/**
  * Returns the sidecar's preStop hook, which makes Envoy ask its callers to close their connections. All listeners stay
  * open, because the application may call and be called until its grace period ends. On an image without a shell the
  * hook fails harmlessly.
- *
- * @throws ANNOTATION_INVALID
  */
 export function sidecarPreStop(pod: InjectablePod, admin: number, settings: InjectionSettings): Handler {
-  const annotations = new Annotations(pod.metadata.annotations)
   const request =
     'POST /drain_listeners?graceful&inboundonly&skip_exit HTTP/1.1\\r\\nHost: pod\\r\\nContent-Length: 0\\r\\nConnection: close\\r\\n\\r\\n'
   const drain = `exec 3<>/dev/tcp/127.0.0.1/${admin} && printf '${request}' >&3 && cat <&3`
   // The kubelet stops a regular container as soon as its hook returns, but a native sidecar after the application.
-  const seconds = settings.nativeSidecars
-    ? 0
-    : annotations.int('sidecar-proxy-lifecycle-shutdown-grace-period-seconds', 0, { max: 1_000_000 })
+  const seconds = settings.nativeSidecars ? 0 : (sidecarShutdownSeconds(pod) ?? 0)
   return { exec: { command: ['bash', '-c', seconds === 0 ? drain : `${drain}; sleep ${seconds}`] } }
 }
