@@ -60,6 +60,9 @@ const MISPLACED: ReadonlyMap<string, string> = new Map([
   ['service-ignore', 'set it as a label on the Service'],
 ])
 
+/** The search for a similar name is slow, and a pod can have thousands of annotations. */
+const MAX_SUGGESTIONS = 10
+
 /** Formats the warning for an annotation that has no effect. @param name - without the prefix */
 export const noEffect = (name: string, reason: string): string =>
   `annotation "${ANNOTATION_PREFIX}${name}" has no effect: ${reason}`
@@ -75,13 +78,14 @@ export const ignoredAnnotationWarnings = (annotations: Values): readonly string[
 export function unknownAnnotationWarnings(annotations: Values): readonly string[] {
   const written: readonly string[] = Object.values(INJECTION_KEYS)
   const known = [...KNOWN_POD_ANNOTATIONS, ...Object.keys(IGNORED_ANNOTATIONS)]
+  let suggestions = 0
   return Object.keys(annotations ?? {}).flatMap((key) => {
     const name = key.slice(ANNOTATION_PREFIX.length)
     if (!key.startsWith(ANNOTATION_PREFIX) || known.includes(name) || name.startsWith('service-meta-')) return []
     if (written.includes(key)) return []
     const place = MISPLACED.get(name)
     if (place !== undefined) return [noEffect(name, place)]
-    const nearest = closestMatch(name, known)
+    const nearest = suggestions++ < MAX_SUGGESTIONS ? closestMatch(name, known) : ''
     return [`annotation "${key}" is unknown${nearest === '' ? '' : `: did you mean "${ANNOTATION_PREFIX}${nearest}"?`}`]
   })
 }

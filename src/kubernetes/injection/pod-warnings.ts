@@ -70,10 +70,11 @@ function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
     if (own.has(port) || (served.includes(port) && metricsPorts.includes(port)))
       yield `port ${port} is the sidecar's, so the application cannot listen on it: use another port`
   }
-  for (const [index, { shortName, port }] of upstreams.entries()) {
-    const isTaken = own.has(port) || metricsPorts.includes(port) || used.has(port)
-    if (isTaken || upstreams.slice(0, index).some((other) => other.port === port))
+  const taken = new Set([...own, ...metricsPorts, ...used])
+  for (const { shortName, port } of upstreams) {
+    if (taken.has(port))
       yield `port ${port} of the upstream "${shortName}" is already used in the pod: choose another port in connect-service-upstreams`
+    taken.add(port)
   }
 }
 

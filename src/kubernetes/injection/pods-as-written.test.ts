@@ -257,6 +257,16 @@ test('what is certain to fail or to have no effect gets a warning with the fix',
   assert.equal(warningsOf(podWith({}, { 'connect-inject': 'false' }), labeled), '')
 })
 
+test('a pod with thousands of upstreams or unknown annotations does not hold up the webhook', () => {
+  const many = (length: number, item: (index: number) => string) => Array.from({ length }, (_, index) => item(index))
+  const unknown = many(4_000, (index) => `transparent-proxy-exclude-inbound-${index}`).map((name) => [name, ''])
+  const upstreams = many(60_000, (index) => `a:${index + 1}`).join()
+  const pod = podWith({}, { ...Object.fromEntries(unknown), 'connect-service-upstreams': upstreams })
+  const before = process.cpuUsage()
+  assert.equal(warningsOf(pod).match(/did you mean/g)?.length, 10)
+  assert.ok(process.cpuUsage(before).user < 2_000_000)
+})
+
 test('the default ServiceAccount gets a warning only where it cannot log in', () => {
   const acls = { bindingRuleSelector: 'serviceaccount.name!=default' }
   const template = podTemplateOf({ spec: { jobTemplate: { spec: { template: podWith({}) } } } })!
