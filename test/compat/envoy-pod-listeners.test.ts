@@ -62,6 +62,7 @@ after(async () => {
   await bed.stop()
 })
 
+const AWKWARD = '"] = true} error("x") --]]\\\n\0ü'
 const REDIRECTS = ['/go?login', '/go?http://HOST/a/../go?/login', '/go?/broken', '/loop', '/go?https://example.com/']
 
 for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
@@ -73,7 +74,7 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
     const at = (target: string) => ports.get(target) ?? 0
 
     before(async () => {
-      const free = [...(await freePorts(18))]
+      const free = [...(await freePorts(20))]
       ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
       const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
       await listening(createServer(application), app)
@@ -93,7 +94,21 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
       for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
       preStop = sidecar.preStop.map((word) => word.replace('/19000', `/${admin}`))
-      const Config = { ...sidecar.proxy.Config, local_fallback_address: POD_IP }
+      // A pod's author can edit the listeners in its annotation.
+      const edited = [
+        { kind: 'request', port: app, listenerPort: free.pop(), target: '/edited', headers: [AWKWARD, null] },
+        {
+          kind: 'scrape',
+          port: app,
+          listenerPort: free.pop(),
+          target: `/${AWKWARD}`,
+          protocol: AWKWARD,
+          delayMs: 2 ** 52,
+        },
+        ...[null, 'text', { kind: 'request', port: 70_000, listenerPort: -1, target: '/' }],
+      ]
+      ports.set('/edited', (edited[0] as { listenerPort: number }).listenerPort)
+      const Config = { pod_listeners: [...sidecar.listeners, ...edited], local_fallback_address: POD_IP }
       const proxy = { ...sidecar.proxy, Config, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }
       const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
       await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
@@ -150,6 +165,13 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       server.close()
       await statusIs(/^503/)
       assert.equal(bytes, 0)
+    })
+
+    test('the text in an edited listener stays text, and Envoy rejects nothing', async () => {
+      assert.equal(await ask(at('/edited'), '/edited'), '200 page /edited')
+      const stats = await ask(admin, '/stats?filter=update_rejected|lua.errors')
+      assert.match(stats, /lds.update_rejected: 0/)
+      assert.doesNotMatch(stats, /: [1-9]/)
     })
 
     test('a scraper gets the metrics and no other path', async () => {
