@@ -121,7 +121,12 @@ export {
   transparentMemoKey,
 } from './proxy-config/transparent.ts'
 export type * from './proxy-config/types.ts'
-export { isPlaceholderChain, placeholderChain, upstreamChain } from './proxy-config/upstream-chain.ts'
+export {
+  hasSessionAffinity,
+  isPlaceholderChain,
+  placeholderChain,
+  upstreamChain,
+} from './proxy-config/upstream-chain.ts'
 export {
   gatewayDatacenters,
   type UpstreamContext,

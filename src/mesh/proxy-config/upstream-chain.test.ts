@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { entryFromValue } from '../entries/decode.ts'
 import { EntrySet } from '../entries/entry-source.ts'
 import { clusterNames } from './clusters.ts'
-import { upstreamChain } from './upstream-chain.ts'
+import { hasSessionAffinity, upstreamChain } from './upstream-chain.ts'
 
 interface Call {
   readonly port?: string
@@ -80,7 +80,6 @@ test('the plain main port keeps the name of its cluster, and clusters with other
     { protocol: 'grpc' },
     { protocol: '', hasAffinity: true },
     { port: 'admin' },
-    { port: 'admin', overrides: { overrideConnectTimeoutNs: 1e9 } },
     { port: 'admin', protocol: '' },
     { port: 'admin', protocol: 'grpc' },
     { port: 'admin', protocol: '', isMain: true },
@@ -89,4 +88,24 @@ test('the plain main port keeps the name of its cluster, and clusters with other
   ]
   assert.equal(new Set(calls.flatMap((call) => namesOf(call))).size, calls.length)
   assert.notDeepEqual(namesOf({ protocol: 'http' }, { ...ALL_HTTP, Config: { protocol: 'grpc' } }), ['api.dc1'])
+})
+
+test('a named port outside Kubernetes keeps its cluster name, whatever the overrides', () => {
+  const overrides = { overrideConnectTimeoutNs: 1e9, overrideMeshGatewayMode: 'local', datacenter: 'dc2' }
+  assert.deepEqual(namesOf({ port: 'admin', overrides }), ['admin.port.api.dc2'])
+})
+
+test("a redirected main port does not share a cluster with the target's own main port of that name", () => {
+  const main = { protocol: '', port: 'prod', isMain: true }
+  const redirect = resolver({ Redirect: { Service: 'next' } })
+  const ofNext = { ...main, overrides: { service: 'next' } }
+  assert.deepEqual([snisOf(main, redirect), snisOf(ofNext, redirect)], [['next.dc1'], ['prod.port.next.dc1']])
+  assert.notDeepEqual(namesOf(main, redirect), namesOf(ofNext, redirect))
+})
+
+test("a resolver's source IP policy is not session affinity", () => {
+  const hashing = resolver({ LoadBalancer: { Policy: 'ring_hash', HashPolicies: [{ SourceIP: true }] } })
+  assert.equal(hasSessionAffinity(chainOf({}, hashing)), false)
+  assert.equal(hasSessionAffinity(chainOf({ protocol: '', port: 'affinity' }, hashing)), false)
+  assert.equal(hasSessionAffinity(chainOf({ protocol: '', hasAffinity: true })), true)
 })

@@ -4,6 +4,7 @@
  * Resolvers apply to every port of a Kubernetes Service, and routers and splitters to its L7 ports. An upstream that
  * selects a single pod, or a named port of any other service, bypasses all three and is proxied at L4.
  */
+import { hash } from 'node:crypto'
 import {
   type CompiledDiscoveryChain,
   DiscoveryGraphNode,
@@ -61,7 +62,9 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
   if (servicePort) return servicePortChain(source, query, servicePort)
   if (port === '') return compileChain(source, chain)
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
-  return { ...compiled, Targets: mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI })) }
+  const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
+  // The cluster of such a port is named after its SNI alone, and dashboards depend on that name.
+  return { ...compiled, CustomizationHash: '', Targets }
 }
 
 /**
@@ -84,10 +87,27 @@ function servicePortChain(source: EntrySource, query: Query, settings: ServicePo
   const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
   return withClusterPrefix(compiled, [
     port && `${settings.isMain ? 'main' : 'port'}_${port}`,
+    leavesNamedPort(compiled, query) ? `from_${originHash(query)}` : '',
     hasOtherCodec ? upstreamCodec(protocol) : '',
-    settings.hasAffinity ? 'affinity' : '',
+    settings.hasAffinity ? AFFINITY_PREFIX : '',
   ])
 }
+
+/**
+ * Whether a named main port leads to the default port of some target. That target's own chain may have a main port of
+ * the same name, with another SNI and other endpoints, so the two cannot share a cluster.
+ */
+const leavesNamedPort = ({ Targets }: CompiledDiscoveryChain, query: Query): boolean =>
+  Object.values(Targets ?? {}).some((target) => target && portAtTarget(query, target) !== query.port)
+
+const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacenter}/${chain.service}`).slice(0, 16)
+
+/** Port names and host names are lowercase, so none can be mistaken for this part of a cluster prefix. */
+const AFFINITY_PREFIX = 'ClientIP'
+
+/** Whether a chain belongs to a Kubernetes Service with session affinity. */
+export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
+  chain.CustomizationHash.includes(AFFINITY_PREFIX)
 
 /** Returns the protocol that a Service's port has by itself; empty if config entries or the upstream determine it. */
 function portProtocol(source: EntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {

@@ -1,7 +1,13 @@
 /**
  * A sidecar's outbound resources: one local listener and route configuration per upstream.
  */
-import { isL7Protocol, PREPARED_QUERY_PREFIX, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import {
+  hasSessionAffinity,
+  isL7Protocol,
+  PREPARED_QUERY_PREFIX,
+  type ResolvedUpstream,
+  type SidecarConfig,
+} from '#mesh'
 import { httpConnectionManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { upstreamRouteConfiguration } from './routes.ts'
@@ -80,8 +86,12 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
   return httpConnectionManager({ statPrefix, protocol: Protocol, routes })
 }
 
-/** The source IP is the only hash policy that applies to a TCP connection. */
+/**
+ * Only session affinity hashes TCP connections. A resolver's hash policies alone do not: all callers of an explicit
+ * upstream have the source IP 127.0.0.1, and would reach the same instance.
+ */
 function tcpHashPolicy({ Chain }: ResolvedUpstream): TcpDestination {
+  if (!hasSessionAffinity(Chain)) return {}
   const policies = Chain.Nodes?.[Chain.StartNode]?.LoadBalancer?.HashPolicies ?? []
   return policies.some(({ SourceIP }) => SourceIP) ? { hash_policy: [{ source_ip: {} }] } : {}
 }
