@@ -13,6 +13,11 @@ export const POD_UID_META = 'pod-uid'
 export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
 /** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
+/**
+ * `Proxy.Config` key that keeps a transparent proxy's calls to its own service out of the mesh. It is set for flat pods
+ * with excluded inbound ports, whose peers call each other on those ports in plaintext.
+ */
+export const BYPASS_OWN_SERVICE_CONFIG = 'bypass_own_service'
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
 export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */

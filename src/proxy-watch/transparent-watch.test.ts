@@ -7,13 +7,14 @@ import { test } from 'node:test'
 import {
   ConnectProxyConfig,
   FederationState,
+  KubernetesService,
   Node,
   NodeService,
   ServiceAddress,
   ServiceDefaults,
   ServicePort,
 } from '#codec'
-import { entryFromValue, type SidecarConfig } from '#mesh'
+import { BYPASS_OWN_SERVICE_CONFIG, entryFromValue, POD_UID_META, type SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import {
@@ -173,6 +174,48 @@ test('a service keeps its cluster IP when a redirect or an empty subset routes i
       )
       assert.equal(called((await told()).proxyConfig)['api'], '10.96.0.1,240.0.0.2')
     }
+  })
+})
+
+const PEER = '10.1.0.2'
+/** Registers web's sidecar as that of a pod, a peer of it, and their Service. */
+const putPeers = (write: World['write'], record: Partial<KubernetesService>, Config = {}) =>
+  write((tx) => {
+    const proxy = { Mode: 'transparent', LocalServicePort: 8080, Config } as const
+    tx.putService(NODE, sidecar('web', proxy, { Address: '10.1.0.1', Meta: { [POD_UID_META]: 'uid' } }))
+    tx.putService(NODE, sidecar('web', proxy, { ID: 'peer', Address: PEER }))
+    tx.putKubernetesService(KubernetesService.of({ ID: 'web', Service: 'web', AnyPort: true, ...record }))
+  })
+const podsOf = ({ Transparent }: SidecarConfig) =>
+  Transparent.Pods.flatMap(({ AddressPorts }) => AddressPorts.map(({ Address }) => Address)).sort()
+
+test("DialedDirectly in config entries does not capture the plaintext ports of the proxy's own peers", async () => {
+  await world({}, async ({ write, told }) => {
+    await putPeers(write, { ClusterIPs: ['10.96.0.1'] })
+    const defaults = { Kind: 'service-defaults', Name: 'web', TransparentProxy: { DialedDirectly: true } }
+    await write((tx) => tx.putConfigEntry(entryFromValue(defaults)))
+    const { proxyConfig } = await told()
+    assert.deepEqual(called(proxyConfig), { web: '10.96.0.1,240.0.0.1' })
+    assert.deepEqual([proxyConfig.Transparent.Upstreams[0]?.InstanceAddresses, podsOf(proxyConfig)], [[], []])
+  })
+})
+
+test('a flat pod with excluded inbound ports calls its own ClusterIP outside the mesh', async () => {
+  await world({}, async ({ write, told }) => {
+    await putPeers(write, { ClusterIPs: ['10.96.0.1'] }, { [BYPASS_OWN_SERVICE_CONFIG]: true })
+    const { Upstreams, ClusterIPs } = (await told()).proxyConfig.Transparent
+    assert.deepEqual([Upstreams, ClusterIPs], [[], []])
+  })
+})
+
+test('a pod reaches its own IP without the mesh, unless only mesh destinations are allowed', async () => {
+  await world({}, async ({ write, told }) => {
+    await putPeers(write, { DialedDirectly: true })
+    const first = await told()
+    assert.deepEqual(podsOf(first.proxyConfig), [PEER])
+    const mesh = { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } }
+    await write((tx) => tx.putConfigEntry(entryFromValue(mesh)))
+    assert.deepEqual(podsOf((await told(first.hash)).proxyConfig), ['10.1.0.1', PEER])
   })
 })
 

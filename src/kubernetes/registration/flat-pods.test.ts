@@ -105,3 +105,15 @@ test('a ClusterIP that callers reach through kube-proxy stays outside the mesh',
   cluster.put(testSlice('a/db', []))
   assert.deepEqual(tagged(), { virtual: { Address: '10.2.0.1', Port: 80 } })
 })
+
+test('a flat pod with excluded inbound ports keeps calling its own service outside the mesh', () => {
+  const annotations = { 'transparent-proxy-exclude-inbound-ports': '7000' }
+  const cluster = new TestCluster().put(
+    testService('a/db'),
+    flatPod('a/db-1', { annotations }),
+    flatPod('a/db-2'),
+    testPod('a/db-3', { annotations }),
+  )
+  const bypasses = (key: string) => cluster.sidecars(key)[0]?.proxy.Config['bypass_own_service']
+  assert.deepEqual(['a/db-1', 'a/db-2', 'a/db-3'].map(bypasses), [true, undefined, undefined])
+})

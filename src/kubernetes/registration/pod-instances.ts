@@ -7,6 +7,7 @@ import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG,
+  BYPASS_OWN_SERVICE_CONFIG,
   LOCAL_FALLBACK_ADDRESS_CONFIG,
   MAX_PORTS,
   POD_HOSTNAME_META,
@@ -195,13 +196,16 @@ function taggedAddressesOf(instance: Instance, context: RegistrationContext): ob
   }
 }
 
-function envoyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Instance): object {
+function envoyConfigOf({ pod, options, index }: Instance): object {
+  const { metrics, redirectsIPv6 } = options
+  const hasPlaintextPeers = !options.isNamespaced && options.excluded.inboundPorts.length > 0
   const { podIP = '', podIPs = [] } = pod.status ?? {}
   const metricsAddress = formatHostPort(isIPv6(podIP) ? '::' : '0.0.0.0', metrics.port + index)
   const hasIPv6 = isIPv6(podIP) || podIPs.some(({ ip }) => isIPv6(ip))
   return {
     ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),
     ...(redirectsIPv6 && hasIPv6 ? { dual_stack: true } : {}),
+    ...(hasPlaintextPeers ? { [BYPASS_OWN_SERVICE_CONFIG]: true } : {}),
   }
 }
 

@@ -6,13 +6,13 @@
  * operator come first, then the ClusterIPs of Kubernetes Services, so that a service cannot hijack the traffic of another
  * service by claiming that service's address. If two services claim the same address, the older service keeps it.
  */
-import { canonicalHost, IdentityMemo } from '#base'
+import { canonicalHost, foldCase, IdentityMemo } from '#base'
 import type { VirtualUpstream } from '#codec'
 import { serverNameProblem } from '../entries/envoy/values.ts'
-import { destinationSni } from '../names.ts'
-import { POD_UID_META } from '../pod-registration.ts'
+import { destinationSni, selectionSni } from '../names.ts'
+import { BYPASS_OWN_SERVICE_CONFIG, POD_UID_META } from '../pod-registration.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
-import { isDialable } from './endpoints.ts'
+import { instanceIps, isDialable } from './endpoints.ts'
 import { clusterIpsOf, type ImplicitRoute } from './implicit-routes.ts'
 import type { TransparentDestination, TransparentPods, TransparentRules, TransparentUpstream } from './types.ts'
 import { hasChain, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
@@ -76,14 +76,14 @@ export function transparentRules(
 ): TransparentRules {
   if (!inputs) return NONE
   const { TransparentProxy: own } = context.proxy.Proxy
-  const pairs = pairsOf(inputs)
+  const bypassesItself = context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG] === true
+  const pairs = pairsOf(inputs).filter(({ called }) => !(bypassesItself && isItself(context, called)))
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
     // A pod routes by port from its start, because a later switch would drain its connections.
-    RoutesPorts:
-      context.proxy.Meta?.[POD_UID_META] !== undefined || pairs.some(({ called }) => called.Kubernetes?.length),
-    ...meshRules(pairs.filter(isInMesh)),
+    RoutesPorts: isPod(context) || pairs.some(({ called }) => called.Kubernetes?.length),
+    ...meshRules(context, pairs.filter(isInMesh), meshOnly),
     Destinations: destinationsOf(context, pairs),
   }
 }
@@ -107,7 +107,7 @@ export const transparentMemoKey = ({ routes, upstreams }: TransparentInputs): re
     if (!route.isFallback) return [upstream, contentOf(route)]
     return [
       ...[upstream, contentOf(route), addresses().shared.join(), DialedDirectly && addresses().own.join()],
-      ...[hasDialablePods(route.called) && contentOf(podPorts()), Destination && clusters],
+      ...[hasDialablePods(route.called, DialedDirectly) && contentOf(podPorts()), Destination && clusters],
     ]
   })
 
@@ -134,6 +134,11 @@ const pairsOf = ({ routes, upstreams }: TransparentInputs): Pair[] =>
 
 const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 
+const isPod = ({ proxy }: UpstreamContext): boolean => proxy.Meta?.[POD_UID_META] !== undefined
+
+const isItself = ({ proxy, datacenter }: UpstreamContext, { Service, Datacenter }: VirtualUpstream): boolean =>
+  Datacenter === datacenter && foldCase(Service) === foldCase(proxy.Proxy.DestinationServiceName)
+
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
   pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
 
@@ -144,10 +149,21 @@ const assignedTo = ({ called }: Pair): readonly string[] =>
 const clusterIpsOfService = ({ called }: Pair): readonly string[] => (called.Kubernetes ?? []).flatMap(clusterIpsOf)
 
 /** Whether the application may dial the service's pods at their own IPs and target ports. */
-const hasDialablePods = ({ Kubernetes, DialedDirectly }: VirtualUpstream): boolean =>
-  (Kubernetes ?? []).some((record) => DialedDirectly || record.DialedDirectly)
+const hasDialablePods = ({ Kubernetes }: VirtualUpstream, byDefaults: boolean): boolean =>
+  (Kubernetes ?? []).some((record) => byDefaults || record.DialedDirectly)
 
-function meshRules(pairs: readonly Pair[]): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'Pods'> {
+/**
+ * Whether config entries let the application dial the service's instances. They do not for the proxy's own service: its
+ * instances may call each other on ports that bypass their sidecars, where no sidecar would terminate the mTLS.
+ */
+const isDialedByDefaults = (context: UpstreamContext, called: VirtualUpstream): boolean =>
+  called.DialedDirectly && !isItself(context, called)
+
+function meshRules(
+  context: UpstreamContext,
+  pairs: readonly Pair[],
+  meshOnly: boolean,
+): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'Pods'> {
   const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
   const taken = new Set(byAge.map(({ called }) => called.Address))
   const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
@@ -155,8 +171,12 @@ function meshRules(pairs: readonly Pair[]): Pick<TransparentRules, 'Upstreams' |
   const manual = claim(assignedTo)
   const clusterIps = claim(clusterIpsOfService)
   const shared = claim(({ built }) => built.addresses().shared)
-  const Pods = podRules(byAge, taken)
-  const own = claim(({ called, built }) => (called.DialedDirectly ? built.addresses().own : []))
+  // A connection to the pod's own IP never leaves the pod, so it passes through like one to localhost. With only mesh
+  // destinations nothing passes through, and the pod's own sidecar is the only way.
+  const local = isPod(context) ? instanceIps({ Node: null, Service: context.proxy, Checks: null }) : []
+  const Pods = podRules(context, byAge, meshOnly ? taken : new Set([...taken, ...local]))
+  for (const address of local) taken.add(address)
+  const own = claim(({ called, built }) => (isDialedByDefaults(context, called) ? built.addresses().own : []))
   const rules = pairs.map(({ called, route, built }): TransparentUpstream => {
     const virtual = manual.has(called) ? [called.Address, ...manual.get(called)!] : []
     const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
@@ -184,11 +204,14 @@ function meshRules(pairs: readonly Pair[]): Pick<TransparentRules, 'Upstreams' |
 }
 
 /** A port of a pod is dialed as the oldest callable service that has the port. */
-function podRules(byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
+function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
+  const { trustDomain, datacenter } = context
   const claimed = new Set<string>()
   return byAge.flatMap(({ called, built }) => {
-    if (!hasDialablePods(called)) return []
-    const free = built.podPorts().filter(({ address, port }) => {
+    if (!hasDialablePods(called, isDialedByDefaults(context, called))) return []
+    const selection = { service: called.Service, datacenter, subset: '', host: '' }
+    const free = built.podPorts().filter(({ address, port, name }) => {
+      if (name !== '' && serverNameProblem(selectionSni(trustDomain, { ...selection, port: name }))) return false
       const key = `${address} ${port}`
       return !taken.has(address) && !claimed.has(key) && claimed.add(key)
     })
