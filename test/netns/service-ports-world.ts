@@ -12,6 +12,7 @@ import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { createSecureContext, createServer, type TLSSocket } from 'node:tls'
 import { freePorts } from '#local'
+import { DEFERRED_CREATION } from '#xds'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -71,7 +72,10 @@ export async function startWorld(): Promise<void> {
     const Check = { CheckID: id, Name: id, ServiceID: id, Status: 'critical' }
     await put('/v1/catalog/register', { Node: 'clients', Address: '127.0.0.1', Service, Check })
     const options = { folder: bed.root, datacenter: world.dc1, id, node: 'clients', binary }
-    return startEnvoy(bed.programs, { ...options, flags: ['--drain-time-s', '1'] })
+    return startEnvoy(bed.programs, {
+      ...options,
+      flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CREATION)],
+    })
   })
   await startEnvoy(bed.programs, { folder: bed.root, datacenter: world.dc2, id: 'envoy-gateway' })
   world.envoys = await Promise.all(sidecars)

@@ -196,3 +196,12 @@ for (const [key, value, problem] of [
     assert.throws(() => buildBootstrap({ ...FRONT, config: { [key]: value } }), problem)
   })
 }
+
+test('only the sidecar of a namespaced pod defers the creation of clusters and their statistics', () => {
+  const deferred = (config: Json) => {
+    const { deferred_stat_options: stats, cluster_manager: manager } = buildBootstrap({ ...FRONT, config })
+    return [stats?.enable_deferred_creation_stats, manager?.enable_deferred_cluster_creation]
+  }
+  assert.deepEqual(deferred({ additional_proxy_ids: [] }), [true, true])
+  assert.deepEqual(deferred({}), [undefined, undefined])
+})

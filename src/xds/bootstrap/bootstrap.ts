@@ -10,6 +10,7 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
+import { deferredCreation } from './deferred-creation.ts'
 import { loginFilters, loginMetadata, type ProxyLogin } from './login.ts'
 import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
@@ -138,6 +139,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
+    ...deferredCreation(config),
     dynamic_resources: dynamicResources(options),
   }
 }
