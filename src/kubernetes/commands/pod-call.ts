@@ -45,7 +45,10 @@ export interface PodCall {
 /** How many of the services behind a headless Service are tried. Each costs a call to a server. */
 const MAX_DESTINATIONS = 4
 
-/** @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING */
+/**
+ * Checks each hop of a call from a pod to a service, for `hanse k8s troubleshoot`.
+ * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
+ */
 export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): Promise<CallDiagnosis> {
   const settings = await installedRelease(call.release, tools)
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
