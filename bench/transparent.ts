@@ -2,10 +2,8 @@
  * A transparent sidecar that may call 1,000 Kubernetes Services: Envoy's memory, and the xDS bytes that Envoy receives
  * when one endpoint changes. Requires HANSE_ENVOY, the path of an Envoy binary.
  */
-import { ProxyDefaults } from '#codec'
 import { freePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG } from '#mesh'
-import { buildBootstrap } from '#xds'
+import { DEFERRED_CREATION } from '#xds'
 import { startEnvoy } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { TestBed } from '../test/support/federation.ts'
@@ -35,18 +33,6 @@ const record = (service: number) => ({
   AppliesToVirtualIPs: true,
 })
 
-/** The settings in the bootstrap of a namespaced pod that affect Envoy's memory. */
-function podBootstrap(): object {
-  const at = { host: '127.0.0.1', port: 1 }
-  const { stats_config, deferred_stat_options, cluster_manager } = buildBootstrap({
-    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', server: { at, token: '' }, admin: at },
-    ...{ prometheus: { path: '/metrics' }, omitDeprecatedTags: false, environment: {} },
-    config: { [ADDITIONAL_PROXIES_CONFIG]: [] },
-    accessLogs: ProxyDefaults.zero().AccessLogs,
-  })
-  return { stats_config, deferred_stat_options, cluster_manager }
-}
-
 export async function run(): Promise<readonly BenchResult[]> {
   const bed = new TestBed()
   try {
@@ -66,7 +52,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const proxy = { DestinationServiceName: 'web', LocalServicePort: 1, Mode: 'transparent', TransparentProxy }
     const sidecar = { Kind: 'connect-proxy', Name: 'web-proxy', Address: '127.0.0.1', Port: inbound, Proxy: proxy }
     await put('/v1/agent/service/register', sidecar)
-    const flags = ['--config-yaml', JSON.stringify(podBootstrap())]
+    const flags = ['--config-yaml', JSON.stringify(DEFERRED_CREATION)]
     const { program, admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'web-proxy', flags })
     const stat = async (name: string) => {
       const { body } = await admin.request('GET', `/stats?filter=${encodeURIComponent(`^${name}$`)}`)
