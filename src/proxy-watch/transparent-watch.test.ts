@@ -219,6 +219,23 @@ test('a pod reaches its own IP without the mesh, unless only mesh destinations a
   })
 })
 
+test('a pod IP is dialed as a service with a ClusterIP rather than as an older headless one', async () => {
+  await world({}, async ({ write, told }) => {
+    const put = (Service: string, ClusterIPs: readonly string[], LocalServicePorts: readonly ServicePort[]) =>
+      write((tx) => {
+        tx.putService(NODE, sidecar(Service, { LocalServicePort: 2379, LocalServicePorts }, { Address: PEER }))
+        tx.putKubernetesService(KubernetesService.of({ ID: Service, Service, ClusterIPs, DialedDirectly: true }))
+      })
+    await put('etcd-headless', [], [ServicePort.of({ Name: 'peer', Port: 2380 })])
+    await put('etcd', ['10.96.0.1'], [])
+    const { Pods } = (await told()).proxyConfig.Transparent
+    assert.deepEqual(
+      Pods.map(({ Service, AddressPorts }) => `${Service}:${AddressPorts.map(({ Port }) => Port)}`),
+      ['etcd:2379', 'etcd-headless:2380'],
+    )
+  })
+})
+
 test('a manual virtual IP that is reassigned routes to its new service', async () => {
   await world({}, async ({ write, told }) => {
     await write((tx) => {

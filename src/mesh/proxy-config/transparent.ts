@@ -203,11 +203,16 @@ function meshRules(
   return { Upstreams, ClusterIPs: [...clusterIps.values()].flat(), Pods }
 }
 
-/** A port of a pod is dialed as the oldest callable service that has the port. */
+/**
+ * A port of a pod is dialed as the oldest callable service that has the port. Services with a ClusterIP come first,
+ * because a headless Service denies a caller for which such a service has L7 permissions.
+ */
 function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
   const { trustDomain, datacenter } = context
   const claimed = new Set<string>()
-  return byAge.flatMap(({ called, built }) => {
+  const isHeadless = ({ called }: Pair) => Number(!called.Kubernetes?.some(({ ClusterIPs }) => ClusterIPs?.length))
+  const preferred = byAge.toSorted((a, b) => isHeadless(a) - isHeadless(b))
+  return preferred.flatMap(({ called, built }) => {
     if (!hasDialablePods(called, isDialedByDefaults(context, called))) return []
     const selection = { service: called.Service, datacenter, subset: '', host: '' }
     const free = built.podPorts().filter(({ address, port, name }) => {
