@@ -18,6 +18,8 @@ export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
  * with excluded inbound ports, whose peers call each other on those ports in plaintext.
  */
 export const BYPASS_OWN_SERVICE_CONFIG = 'bypass_own_service'
+/** `Proxy.Config` key that is true if the service stands for a headless Kubernetes Service. */
+export const HEADLESS_SERVICE_CONFIG = 'headless_service'
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
 export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */

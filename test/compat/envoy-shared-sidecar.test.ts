@@ -9,7 +9,7 @@ import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
 import { freePorts } from '#local'
-import { LOCAL_FALLBACK_ADDRESS_CONFIG } from '#mesh'
+import { HEADLESS_SERVICE_CONFIG, LOCAL_FALLBACK_ADDRESS_CONFIG } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -216,6 +216,22 @@ for (const [version, binary] of [
       await intend(db, { Action: 'deny' })
       await eventually('the connections are closed', () => assert.ok(denied.every(({ closed }) => closed)))
       assert.equal(await exchange(other, 'still here'), 'still here')
+    })
+
+    test('a deny for a service also closes the headless Service on its port, unless that has an intention', async () => {
+      const [redis = '', headless = '', other = ''] = named('redis', 'redis-headless', 'redis-other')
+      const port = ports.database
+      const proxy = { Config: { [HEADLESS_SERVICE_CONFIG]: true } }
+      await pod.register({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
+      const [denied, kept] = [await greeted(headless), await greeted(other)]
+      await intend(redis, { Action: 'deny' })
+      await eventually('the connection is closed', () => assert.ok(denied.closed))
+      const refused = pod.dial(headless)
+      refused.on('data', () => assert.fail('the application greeted a denied caller'))
+      await eventually('a new connection is refused', () => assert.ok(refused.closed))
+      assert.equal(await exchange(kept, 'still here'), 'still here')
+      await intend(headless, { Action: 'allow' })
+      await greeted(headless)
     })
 
     test('each service has its own extensions, and a required one that fails closes only that service', async () => {

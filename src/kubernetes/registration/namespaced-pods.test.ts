@@ -86,6 +86,12 @@ test('a headless Service has the host names of its pods, and the pod ports that 
     'a_etcd-v3:2379 critical',
     'a_etcd-peers:2380 2380*=2380 7946=7946',
   ])
+  assert.deepEqual(
+    cluster
+      .sidecars('a/etcd-0')
+      .map(({ Service }) => JSON.stringify(Service['Proxy']).includes('"headless_service":true')),
+    [false, true],
+  )
   assert.deepEqual(cluster.records('a/etcd-peers'), ['a_etcd-peers - 2380>* 7946>7946 DialedDirectly etcd-0'])
   assert.deepEqual(cluster.records('a/etcd-v3'), ['a_etcd-v3 10.2.0.1 2379>* DialedDirectly etcd-0'])
   assert.deepEqual(

@@ -8,6 +8,7 @@ import { formatHostPort } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG,
   BYPASS_OWN_SERVICE_CONFIG,
+  HEADLESS_SERVICE_CONFIG,
   LOCAL_FALLBACK_ADDRESS_CONFIG,
   MAX_PORTS,
   POD_HOSTNAME_META,
@@ -21,7 +22,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodOptions, podOptions } from '../injection/pod-options.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { isRegistrable, type PlannedInstance, type PodPlan, planPod } from './pod-plan.ts'
-import { ServiceIndex } from './service-index.ts'
+import { isHeadless, ServiceIndex } from './service-index.ts'
 import { namespacePortName } from './service-ports.ts'
 import type { MeshPod, SelectingService } from './trimmed-objects.ts'
 
@@ -124,7 +125,11 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     options.transparentProxy &&
     new Annotations(pod.metadata.annotations).text('connect-service-port') === ''
   const LocalServicePorts = namedPortsOf(instance, context)
-  const Config = usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG]: podIP }
+  const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
+  const Config = {
+    ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG]: podIP }),
+    ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG]: true } : {}),
+  }
   const inbound = {
     DestinationServiceName: name,
     DestinationServiceID: id,

@@ -18,6 +18,7 @@ import { plainObject } from '../opaque-config.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
+import { headlessIntentions, isHeadless } from './headless-intentions.ts'
 import { isPermissive, mergedConfig, type PublicListenerInputs, publicListener } from './public-listener.ts'
 import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
 import type {
@@ -81,7 +82,10 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
   if (service === '') incomplete(proxy, 'the registration has no destination service')
-  const Public = publicListener(inputs, inputs.transparent !== undefined)
+  const Public = publicListener(
+    { ...inputs, intentions: intentionsOf(inputs, inputs) },
+    inputs.transparent !== undefined,
+  )
   const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
   return frozen({
     Kind: 'connect-proxy',
@@ -155,11 +159,19 @@ export function extensionsOf(
   }))
 }
 
+/** Returns the intentions to enforce for one of a sidecar's services, which may depend on the others. */
+function intentionsOf(own: AdditionalInputs, inputs: SidecarInputs): AdditionalInputs['intentions'] {
+  if (!isHeadless(own.proxy)) return own.intentions
+  const podService = (each: AdditionalInputs) => ({ ...each, extensions: extensionsOf(each) })
+  const others = [inputs, ...(inputs.additional ?? [])].filter((each) => each !== own)
+  return headlessIntentions(podService(own), others.map(podService), inputs.defaultAllow)
+}
+
 /** An additional registration is reached at the primary's listener, and shares its proxy mode. */
 function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: PublicListener): InboundService[] {
   const { datacenter, trustDomain, node, mesh, defaultAllow, additional = [] } = inputs
   const services = additional.map((own) => {
-    const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own }
+    const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, inputs) }
     return {
       ProxyID: own.proxy.ID,
       Service: own.proxy.Proxy.DestinationServiceName,

@@ -1,0 +1,87 @@
+/**
+ * Tests which callers a headless Service admits beside the other services of its pod.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isWildcardName, seededRandom } from '#base'
+import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
+import { intentionPrecedence } from '../entries/intentions.ts'
+import { evaluateIntentions } from '../intentions/view.ts'
+import { headlessIntentions, type PodService } from './headless-intentions.ts'
+
+const EFFECTS = {
+  allow: { Action: 'allow' },
+  deny: { Action: 'deny' },
+  l7: { Permissions: [IntentionPermission.of({ Action: 'allow' })] },
+  jwt: { Action: 'allow', JWT: JwtRequirement.of({}) },
+}
+const intention = (SourceName: string, DestinationName: string, effect: keyof typeof EFFECTS, SourceDatacenter = '') =>
+  Intention.of({
+    ...{ SourceName, DestinationName, SourceDatacenter, ...EFFECTS[effect] },
+    Precedence: intentionPrecedence(SourceName, DestinationName),
+  })
+
+function service(name: string, intentions: readonly Intention[] = [], LocalServicePort = 2379): PodService {
+  const sidecar = ConnectProxyConfig.of({ DestinationServiceName: name, LocalServicePort })
+  return { proxy: NodeService.of({ Kind: 'connect-proxy', Proxy: sidecar }), intentions, extensions: [] }
+}
+
+function admitted(own: PodService, ...others: readonly PodService[]): readonly string[] {
+  const intentions = headlessIntentions(own, others, true)
+  return ['a_etcd', 'a_web', 'b_web'].filter(
+    (source) => evaluateIntentions(intentions, { source, datacenter: 'dc1', defaultAllow: true }).allowed,
+  )
+}
+
+test('a headless Service denies the callers that a service on the same port restricts', () => {
+  const headless = service('a_etcd-headless')
+  for (const effect of ['deny', 'l7', 'jwt'] as const) {
+    const intentions = [intention('a_etcd', 'a_etcd', 'allow'), intention('*', 'a_etcd', effect)]
+    const etcd = service('a_etcd', intentions)
+    assert.deepEqual(admitted(headless, etcd), ['a_etcd'])
+    const open = service('a_etcd-headless', [intention('b_*', 'a_etcd-headless', 'allow')])
+    assert.deepEqual(admitted(open, etcd), ['a_etcd', 'b_web'])
+    assert.equal(admitted(headless, service('a_etcd', intentions, 9100)).length, 3)
+  }
+})
+
+test('a required inbound extension that the headless Service lacks restricts every caller', () => {
+  const headless = service('a_etcd-headless', [intention('a_etcd', 'a_etcd-headless', 'allow')])
+  const guard = { Name: 'builtin/ext-authz', Required: true, Arguments: {}, EnvoyVersion: '' }
+  const etcd = (fields = {}) => ({ ...service('a_etcd'), extensions: [{ ...guard, ...fields }] })
+  assert.deepEqual(admitted(headless, etcd()), ['a_etcd'])
+  assert.equal(admitted({ ...headless, extensions: [guard] }, etcd()).length, 3)
+  assert.equal(admitted(headless, etcd({ Required: false })).length, 3)
+  assert.equal(admitted(headless, etcd({ Arguments: { ListenerType: 'outbound' } })).length, 3)
+})
+
+test('the enforced intentions decide as the rule does, for any intentions', () => {
+  const random = seededRandom(36)
+  const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
+  const some = (destination: string) =>
+    ['a_web', 'a_api', 'b_web', 'flat', 'a_*', 'default_*', '*'].flatMap((source) =>
+      ['', 'dc2'].flatMap((datacenter) => {
+        const effect = pick(['allow', 'allow', 'deny', isWildcardName(destination) ? 'deny' : 'l7', 'jwt'] as const)
+        return random.float() < 0.15 ? intention(source, destination, effect, datacenter) : []
+      }),
+    )
+  for (let round = 0; round < 300; round++) {
+    const [broad, defaultAllow] = [[...some('a_*'), ...some('*')], pick([true, false])]
+    const exact = [some('a_one'), some('a_two')]
+    const own = service('a_db-headless', [...some('a_db-headless'), ...broad])
+    const siblings = exact.map((each) => service('a_sibling', [...each, ...broad]))
+    const enforced = headlessIntentions(own, siblings, defaultAllow)
+    for (const source of ['a_web', 'A_API', 'a_new', 'b_web', 'c_new', 'flat', 'new']) {
+      for (const datacenter of ['dc1', 'dc2']) {
+        const winner = (all: readonly Intention[]) =>
+          evaluateIntentions(all, { source, datacenter, defaultAllow }).intention
+        const effectOf = (found: Intention | undefined) =>
+          found ? (found.JWT ? 'jwt' : found.Action || 'l7') : defaultAllow ? 'allow' : 'deny'
+        const usual = winner(own.intentions)
+        const isRestricted = exact.map(winner).some((found) => found && effectOf(found) !== 'allow')
+        const expected = isRestricted && usual?.DestinationName !== 'a_db-headless' ? 'deny' : effectOf(usual)
+        assert.equal(effectOf(winner(enforced)), expected, `round ${round}: ${source} in ${datacenter}`)
+      }
+    }
+  }
+})

@@ -1,0 +1,113 @@
+/**
+ * Keeps a headless Service from being a way around the restrictions of the pod's other services. Most StatefulSets have
+ * both kinds on one port, and operators write intentions only for the Service with the ClusterIP.
+ *
+ * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { coveringNames, foldCase, isWildcardName, nameBreadth } from '#base'
+import { Intention, type NodeService } from '#codec'
+import { intentionPrecedence } from '../entries/intentions.ts'
+import { byPrecedence, winningRule } from '../intentions/view.ts'
+import { namedPorts } from '../named-ports.ts'
+import { HEADLESS_SERVICE_CONFIG } from '../pod-registration.ts'
+import type { ProxyExtension } from './types.ts'
+
+/** One of the services that a sidecar serves. */
+export interface PodService {
+  readonly proxy: NodeService
+  readonly intentions: readonly Intention[]
+  readonly extensions: readonly ProxyExtension[]
+}
+
+/** The extensions that can refuse a caller. */
+const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
+const ALLOW = Intention.of({ Action: 'allow' })
+const DENY = Intention.of({ Action: 'deny' })
+
+export const isHeadless = (proxy: NodeService): boolean => proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG] === true
+
+/**
+ * Returns the intentions that a sidecar enforces for a headless Service. An intention with exactly that destination
+ * decides first. Any other caller is denied if a service with a port in common restricts it.
+ */
+export function headlessIntentions(
+  own: PodService,
+  others: readonly PodService[],
+  defaultAllow: boolean,
+): readonly Intention[] {
+  const ports = portsOf(own)
+  const siblings = others.filter((other) => portsOf(other).some((port) => ports.includes(port)))
+  const isGuarded = siblings.some(({ extensions }) =>
+    extensions.some((each) => isGuard(each) && !own.extensions.some((same) => isDeepStrictEqual(same, each))),
+  )
+  const exact = siblings.map(({ intentions }) => intentions.filter(hasExactDestination))
+  if (!isGuarded && !exact.flat().some(restricts)) return own.intentions
+
+  const [usual, ofSiblings] = [new BySource(own.intentions), exact.map((each) => new BySource(each))]
+  const byDefault = defaultAllow ? ALLOW : DENY
+  const decide = (source: string, datacenter: string): Intention => {
+    const found = usual.winner(source, datacenter)
+    if (found && hasExactDestination(found)) return found
+    const isRestricted = isGuarded || ofSiblings.some((each) => restricts(each.winner(source, datacenter)))
+    return isRestricted ? DENY : (found ?? byDefault)
+  }
+
+  // Precedence cannot express "not restricted, so continue below", so each class of callers gets its final decision.
+  // Broad classes come first, and a narrower one needs an intention only if its decision differs.
+  const all = [...own.intentions, ...exact.flat()].filter(({ SourcePeer }) => SourcePeer === '')
+  const names = new Map(['*', ...all.map(({ SourceName }) => SourceName)].map((name) => [foldCase(name), name]))
+  const datacenters = new Set(['', ...all.map(({ SourceDatacenter }) => SourceDatacenter)])
+  const DestinationName = own.proxy.Proxy.DestinationServiceName
+  const result = new BySource([])
+  for (const SourceName of [...names.values()].sort((a, b) => nameBreadth(b) - nameBreadth(a))) {
+    const Precedence = intentionPrecedence(SourceName, DestinationName)
+    for (const SourceDatacenter of datacenters) {
+      const effect = effectOf(decide(SourceName, SourceDatacenter))
+      if (isDeepStrictEqual(effect, effectOf(result.winner(SourceName, SourceDatacenter) ?? byDefault))) continue
+      result.add(Intention.of({ ...effect, SourceName, SourceDatacenter, DestinationName, Precedence }))
+    }
+  }
+  return result.all()
+}
+
+const portsOf = ({ proxy }: PodService): readonly number[] =>
+  [proxy.Proxy.LocalServicePort, ...namedPorts(proxy).map(({ Port }) => Port)].filter((port) => port > 0)
+
+const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
+  Required && GUARDS.includes(Name) && (Arguments['ListenerType'] ?? Arguments['Listener']) !== 'outbound'
+
+const hasExactDestination = ({ DestinationName }: Intention): boolean => !isWildcardName(DestinationName)
+
+/** An intention with L7 permissions has no action. */
+const restricts = (intention: Intention | undefined): boolean =>
+  intention !== undefined && (intention.Action !== 'allow' || intention.JWT !== null)
+
+const effectOf = ({ Action, Permissions, JWT }: Intention) => ({ Action, Permissions, JWT })
+
+/** The intentions of one destination, indexed so that a decision does not read them all. */
+class BySource {
+  readonly #intentions: Map<string, Intention[]>
+
+  constructor(intentions: readonly Intention[]) {
+    const local = intentions.filter(({ SourcePeer }) => SourcePeer === '')
+    this.#intentions = Map.groupBy(local, ({ SourceName }) => foldCase(SourceName))
+  }
+
+  add(intention: Intention): void {
+    const key = foldCase(intention.SourceName)
+    this.#intentions.set(key, [...(this.#intentions.get(key) ?? []), intention])
+  }
+
+  all(): readonly Intention[] {
+    return [...this.#intentions.values()].flat()
+  }
+
+  /** A wildcard or an empty datacenter stands for the callers that no narrower intention names. */
+  winner(source: string, datacenter: string): Intention | undefined {
+    const fitting = coveringNames(source)
+      .flatMap((name) => this.#intentions.get(name) ?? [])
+      .filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter)
+    return winningRule(fitting.sort(byPrecedence))
+  }
+}
