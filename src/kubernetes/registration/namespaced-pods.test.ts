@@ -96,7 +96,7 @@ test('a headless Service has the host names of its pods, and the pod ports that 
   assert.deepEqual(cluster.records('a/etcd-v3'), ['a_etcd-v3 10.2.0.1 2379>* DialedDirectly etcd-0'])
   assert.deepEqual(
     cluster.sidecars('a/etcd-0').map(({ Service }) => Service.Meta['k8s-hostname']),
-    [undefined, 'etcd-0'],
+    ['etcd-0', 'etcd-0'],
   )
 })
 
