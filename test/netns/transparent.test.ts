@@ -111,6 +111,20 @@ test("Envoy closes connections to an exposed health check that come from another
   assert.ok([52, 56].includes((await from(PLACES.dc1.wan)).status))
 })
 
+test('TCP to port 53 of a link-local address, as for NodeLocal DNSCache, passes through the sidecar', async () => {
+  const cache = '169.254.20.10'
+  await dc1.run(`ip address add ${cache}/32 dev lo`)
+  await dc1.start(
+    `${process.execPath} -e "require('http').createServer((_, answer) => answer.end('the cache')).listen(53, '${cache}')"`,
+  )
+  // Without -consul-dns-ip, as in a pod, port 53 is redirected to Envoy like any other.
+  const redirect = 'hanse connect redirect-traffic -proxy-id web-sidecar-proxy -proxy-uid root'
+  await web.run(redirect)
+  await until(web, asApplication(`curl -sS --max-time 5 http://${cache}:53/`), /^the cache$/)
+  await until(web, 'curl -sS http://127.0.0.1:19000/clusters', /::169\.254\.20\.10:53::cx_total::[1-9]/)
+  await web.run(`${redirect} -consul-dns-ip ${PLACES.dc1.host} -consul-dns-port ${PORTS.dns}`)
+})
+
 test('destinations outside the mesh are reachable until MeshDestinationsOnly is set', async () => {
   const elsewhere = asApplication(`curl -sS --max-time 5 http://${PLACES.dc1.host}:8500/v1/status/leader`)
   await until(web, elsewhere, /:8300/)
