@@ -108,7 +108,7 @@ export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-bind
 export { explicitServicePort, type ImplicitRoute, implicitRoutes } from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-ports.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
-export { intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
+export { ALIAS_SOURCE_DESCRIPTION, intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
 export { podHostName } from './proxy-config/pods.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'

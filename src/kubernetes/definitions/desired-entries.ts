@@ -4,7 +4,7 @@
  */
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
-import { DEFAULT_NAMESPACE, isL7Protocol } from '#mesh'
+import { ALIAS_SOURCE_DESCRIPTION, DEFAULT_NAMESPACE, isL7Protocol } from '#mesh'
 import { entryNameOf, entryOf } from './custom-resources.ts'
 import {
   type CustomResource,
@@ -142,7 +142,14 @@ function migrationSpec(resource: CustomResource, naming: Naming, form: 'flat' | 
       // The qualified form reports the problem, and the flat entry keeps working.
       if (form === 'qualified' || names.length === 0) throw error
     }
-    return [...new Set(names)].map(reference.renamed)
+    const distinct = [...new Set(names)]
+    if (entryKind !== 'service-intentions' || distinct.length === 1) return distinct.map(reference.renamed)
+    // Sidecars close no connections when an alias is added or removed. The alias is the name that callers do not use.
+    const alias = distinct[naming.mode === 'prepare' ? 1 : 0]
+    return distinct.map((name) => ({
+      ...reference.renamed(name),
+      ...(name === alias ? { description: ALIAS_SOURCE_DESCRIPTION } : {}),
+    }))
   }
   // Callers of both kinds reach the same destinations and terminating gateways, so these entries list both names.
   if (entryKind === 'service-intentions' || entryKind === 'terminating-gateway') {

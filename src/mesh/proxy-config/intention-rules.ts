@@ -6,6 +6,9 @@ import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
 
+/** The description of an intention source that the Kubernetes controller adds for a caller's other name. */
+export const ALIAS_SOURCE_DESCRIPTION = 'Alias during the migration to qualified names'
+
 /**
  * Builds the rules. Intentions whose source is in a peered cluster are omitted, because traffic from cluster peers is
  * not supported.
@@ -17,7 +20,8 @@ export function intentionRules(trustDomain: string, intentions: readonly Intenti
     const Principal = principal(trustDomain, intention)
     const Permissions = permissionsOf(intention)
     const Action = Permissions.length > 0 ? '' : intention.Action
-    return [{ Source, SourceDatacenter, Precedence, Principal, Action, JWT: intention.JWT, Permissions }]
+    const alias = intention.Description === ALIAS_SOURCE_DESCRIPTION ? { IsAlias: true } : {}
+    return [{ Source, SourceDatacenter, Precedence, Principal, Action, JWT: intention.JWT, Permissions, ...alias }]
   })
 }
 

@@ -171,6 +171,8 @@ export interface IntentionRule {
    */
   readonly JWT: JwtRequirement | null
   readonly Permissions: readonly IntentionPermission[]
+  /** Whether the source is another rule's source under its other name, during a migration to qualified names. */
+  readonly IsAlias?: boolean
 }
 
 /** An HTTP path of the application that is reachable without mTLS. */

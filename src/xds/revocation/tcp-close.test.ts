@@ -3,9 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyConfig } from '#mesh'
+import { Intention } from '#codec'
+import { ALIAS_SOURCE_DESCRIPTION, intentionRules, type ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
-import { withTcpClose } from './tcp-close.ts'
+import { servicesLosingCallers, withTcpClose } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
 const proxyConfig = {
@@ -39,4 +40,24 @@ test("the port of Envoy's self-check listener avoids the application's ports", (
   }
   assert.equal(portWith([]), 20_701)
   assert.equal(portWith([{ Name: 'admin', Port: 20_701 }]), 20_702)
+})
+
+test('adding or removing the alias of a caller closes no connections, but denying or removing the caller does', () => {
+  /** Each source is `NAME ACTION`, followed by `alias` for an alias. */
+  const withSources = (...sources: readonly string[]) => {
+    const intentions = sources.map((source) => {
+      const [SourceName = '', Action = '', alias] = source.split(' ')
+      const Description = alias ? ALIAS_SOURCE_DESCRIPTION : ''
+      return Intention.of({ SourceName, DestinationName: 'db', Action, Description, Precedence: 9 })
+    })
+    const Rules = intentionRules('c.consul', intentions)
+    return { ...proxyConfig, Public: { ...Public, DefaultAllow: false, Rules } } as unknown as ProxyConfig
+  }
+  const prepared = withSources('web allow', 'shop_web allow alias')
+  const switched = withSources('web allow alias', 'shop_web allow')
+  assert.deepEqual(servicesLosingCallers(withSources('web allow'), prepared), [])
+  assert.deepEqual(servicesLosingCallers(prepared, switched), [])
+  assert.deepEqual(servicesLosingCallers(switched, withSources('shop_web allow')), [])
+  assert.deepEqual(servicesLosingCallers(switched, withSources()), ['db'])
+  assert.deepEqual(servicesLosingCallers(switched, withSources('web deny alias', 'shop_web deny')), ['db'])
 })

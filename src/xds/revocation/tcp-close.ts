@@ -88,8 +88,18 @@ export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): re
   const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
   return l4Services(now).flatMap(({ service, said: inbound }) => {
     const old = earlier.get(service)
-    return old && revokesCallers(old, inbound) ? [service] : []
+    return old && revokesCallers(withoutOwnAliases(old, inbound), withoutOwnAliases(inbound, old)) ? [service] : []
   })
+}
+
+/**
+ * Drops the alias rules that `other` lacks. A migration adds and removes aliases without changing who may call, and
+ * must not close connections. A real revocation also changes the rule for the caller's main name.
+ */
+function withoutOwnAliases(policy: CallerPolicy, other: CallerPolicy): CallerPolicy {
+  const keyOf = ({ Source, SourceDatacenter }: CallerPolicy['Rules'][number]) => `${SourceDatacenter}/${Source}`
+  const shared = new Set(other.Rules.map(keyOf))
+  return { ...policy, Rules: policy.Rules.filter((rule) => !rule.IsAlias || shared.has(keyOf(rule))) }
 }
 
 /** Adds the health checks, listener and route table that let the xDS server make Envoy close open TCP connections. */
