@@ -63,7 +63,19 @@ test('appProtocol disables only the timeouts that are not configured', () => {
   assert.deepEqual(timeoutsOf(), ['none', 'none'])
   assert.deepEqual(timeoutsOf(resolver({ RequestTimeout: '3s' })), [3, 'none'])
   assert.deepEqual(timeoutsOf(ALL_HTTP, router), ['none', 7])
-  assert.deepEqual(timeoutsOf(defaults('http')), [0, 0])
+  assert.deepEqual(timeoutsOf(defaults('http')), ['none', 'none'])
+  assert.deepEqual(timeoutsOf(ALL_HTTP, defaults('http'), SPLITTER), ['none', 'none'])
+  assert.deepEqual(timeoutsOf(defaults('grpc'), resolver({ RequestTimeout: '3s' }), router), [3, 7])
+})
+
+test('a port keeps the default timeouts without an L7 appProtocol, and gets no routes at L4', () => {
+  const startOf = (protocol: string, ofDefaults: string) => {
+    const { Nodes, StartNode } = chainOf({ protocol }, defaults(ofDefaults))
+    return [Nodes?.[StartNode]?.Type, Number(Nodes?.[StartNode]?.Resolver?.RequestTimeout)]
+  }
+  assert.deepEqual(startOf('', 'http'), ['resolver', 0])
+  assert.deepEqual(startOf('tcp', 'http'), ['resolver', 0])
+  assert.deepEqual(startOf('grpc', 'tcp'), ['resolver', 0])
 })
 
 test("a resolver's load balancer takes precedence over session affinity", () => {

@@ -81,7 +81,8 @@ function servicePortChain(source: EntrySource, query: Query, settings: ServicePo
   const ofEntries = serviceProtocol(source, chain.service)
   const protocol = portProtocol(source, query, settings)
   let compiled = withSelectionSnis(protocol ? compileAs(protocol, source, query) : compileChain(source, chain), query)
-  if (isL7Protocol(protocol)) compiled = withoutDefaultTimeouts(compiled)
+  // Routers and splitters need a protocol in config entries, and adding one must not start to end the port's streams.
+  if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
   // The prefix lists whatever makes a cluster differ from the service's plain cluster.
   const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
