@@ -228,6 +228,7 @@ export class State {
   ): Promise<StateWriteResult<T>> {
     let resumed = false
     let caughtUp = false
+    const turn = this.#gate.nextTurn()
     // Waits for a read barrier, then checks whether any change has been applied since the write callback started. The
     // comparison uses the revision at which the callback started, not the revision at which the barrier started,
     // because the callback also missed any changes applied between those two revisions.
@@ -246,7 +247,7 @@ export class State {
         const how = { whole, resumed, preconditions: resumed ? undefined : preconditions }
         attempt = this.#runOnce(work, how, conflicts > 0)
         while (attempt.blockedBy !== undefined) {
-          await this.#gate.waitFor(attempt.blockedBy)
+          await this.#gate.waitFor(attempt.blockedBy, turn)
           attempt = this.#runOnce(work, how, conflicts > 0, attempt.blockedBy)
         }
       } catch (error) {

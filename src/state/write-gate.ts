@@ -6,9 +6,20 @@
  * condition.
  */
 
+interface Waiter {
+  readonly turn: number
+  readonly wake: () => void
+}
+
 export class WriteGate {
   readonly #held = new Set<string>()
-  readonly #queues = new Map<string, (() => void)[]>()
+  readonly #queues = new Map<string, Waiter[]>()
+  #turns = 0
+
+  /** Returns a writer's place in the order of arrival. The writer keeps it for all of its waits. */
+  nextTurn(): number {
+    return this.#turns++
+  }
 
   /**
    * Returns the first key that another writer holds or is waiting for. A writer that has waited yields only to holders.
@@ -25,22 +36,27 @@ export class WriteGate {
     for (const key of keys) this.#held.add(key)
   }
 
+  /** Wakes the oldest waiter first. Otherwise the queue of one key could keep taking the other keys from their queues. */
   release(keys: Iterable<string>): void {
+    const awaited: { readonly key: string; readonly turn: number }[] = []
     for (const key of keys) {
       this.#held.delete(key)
-      this.wakeNext(key)
+      const first = this.#queues.get(key)?.[0]
+      if (first) awaited.push({ key, turn: first.turn })
     }
+    for (const { key } of awaited.sort((a, b) => a.turn - b.turn)) this.wakeNext(key)
   }
 
   /**
    * Waits until a key is unlocked. After retrying its write, the caller must call wakeNext() with the key, whether or
    * not the write locked the key.
    */
-  waitFor(key: string): Promise<void> {
-    return new Promise((resolve) => {
-      const queue = this.#queues.get(key)
-      if (queue) queue.push(resolve)
-      else this.#queues.set(key, [resolve])
+  waitFor(key: string, turn: number): Promise<void> {
+    return new Promise((wake) => {
+      const queue = this.#queues.get(key) ?? []
+      this.#queues.set(key, queue)
+      const isLast = (queue.at(-1)?.turn ?? turn) <= turn
+      queue.splice(isLast ? queue.length : queue.findIndex((other) => other.turn > turn), 0, { turn, wake })
     })
   }
 
@@ -50,6 +66,6 @@ export class WriteGate {
     const queue = this.#queues.get(key)
     const next = queue?.shift()
     if (queue?.length === 0) this.#queues.delete(key)
-    next?.()
+    next?.wake()
   }
 }
