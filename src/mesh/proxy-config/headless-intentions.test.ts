@@ -8,6 +8,7 @@ import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, Nod
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
 import { headlessIntentions, type PodService } from './headless-intentions.ts'
+import { ALIAS_SOURCE_DESCRIPTION, intentionRules } from './intention-rules.ts'
 
 const EFFECTS = {
   allow: { Action: 'allow' },
@@ -43,6 +44,14 @@ test('a headless Service denies the callers that a service on the same port rest
     assert.deepEqual(admitted(open, etcd), ['a_etcd', 'b_web'])
     assert.equal(admitted(headless, service('a_etcd', intentions, 9100)).length, 3)
   }
+})
+
+test("a caller's alias during a migration stays an alias", () => {
+  const alias = { ...intention('web', 'a_etcd', 'allow'), Description: ALIAS_SOURCE_DESCRIPTION }
+  const etcd = service('a_etcd', [alias, intention('a_web', 'a_etcd', 'allow'), intention('*', 'a_etcd', 'deny')])
+  const rules = intentionRules('t', headlessIntentions(service('a_etcd-headless'), [etcd], true))
+  const aliases = Object.fromEntries(rules.map(({ Source, IsAlias = false }) => [Source, IsAlias]))
+  assert.deepEqual(aliases, { a_web: false, web: true, '*': false })
 })
 
 test('a required inbound extension that the headless Service lacks restricts every caller', () => {

@@ -11,6 +11,7 @@ import { intentionPrecedence } from '../entries/intentions.ts'
 import { byPrecedence, winningRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
 import { HEADLESS_SERVICE_CONFIG } from '../pod-registration.ts'
+import { ALIAS_SOURCE_DESCRIPTION } from './intention-rules.ts'
 import type { ProxyExtension } from './types.ts'
 
 /** One of the services that a sidecar serves. */
@@ -58,14 +59,20 @@ export function headlessIntentions(
   const all = [...own.intentions, ...exact.flat()].filter(({ SourcePeer }) => SourcePeer === '')
   const names = new Map(['*', ...all.map(({ SourceName }) => SourceName)].map((name) => [foldCase(name), name]))
   const datacenters = new Set(['', ...all.map(({ SourceDatacenter }) => SourceDatacenter)])
+  const mainNames = new Set([
+    '*',
+    ...all.filter((each) => !isAlias(each)).map(({ SourceName }) => foldCase(SourceName)),
+  ])
   const DestinationName = own.proxy.Proxy.DestinationServiceName
   const result = new BySource([])
   for (const SourceName of [...names.values()].sort((a, b) => nameBreadth(b) - nameBreadth(a))) {
     const Precedence = intentionPrecedence(SourceName, DestinationName)
+    // An alias stays marked, so that the end of a migration closes no connections.
+    const Description = mainNames.has(foldCase(SourceName)) ? '' : ALIAS_SOURCE_DESCRIPTION
     for (const SourceDatacenter of datacenters) {
       const effect = effectOf(decide(SourceName, SourceDatacenter))
       if (isDeepStrictEqual(effect, effectOf(result.winner(SourceName, SourceDatacenter) ?? byDefault))) continue
-      result.add(Intention.of({ ...effect, SourceName, SourceDatacenter, DestinationName, Precedence }))
+      result.add(Intention.of({ ...effect, SourceName, SourceDatacenter, DestinationName, Precedence, Description }))
     }
   }
   return result.all()
@@ -76,6 +83,8 @@ const portsOf = ({ proxy }: PodService): readonly number[] =>
 
 const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
   Required && GUARDS.includes(Name) && (Arguments['ListenerType'] ?? Arguments['Listener']) !== 'outbound'
+
+const isAlias = ({ Description }: Intention): boolean => Description === ALIAS_SOURCE_DESCRIPTION
 
 const hasExactDestination = ({ DestinationName }: Intention): boolean => !isWildcardName(DestinationName)
 
