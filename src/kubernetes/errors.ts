@@ -200,6 +200,12 @@ export const kubernetesError = errorTable({
     message: ({ reason }: { reason: string }) => `The Service exceeds a limit of the mesh: ${reason}`,
     hint: () => 'split it into several Services',
   },
+  SERVICE_RECORD_LIMIT: {
+    status: 422,
+    message: ({ reason }: { reason: string }) => `The mesh cannot route the Service's ports: ${reason}`,
+    hint: () =>
+      'delete Services, or give those that the mesh does not need the label consul.hashicorp.com/service-ignore: "true"',
+  },
   SERVICE_NAME_CLASH: {
     status: 409,
     message: ({ name, namespaces }: { name: string; namespaces: string }) =>

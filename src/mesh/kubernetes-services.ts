@@ -12,6 +12,8 @@ export const KUBERNETES_SERVICE_LIMITS = {
   operations: 64,
   /** Records in one datacenter. Kubernetes supports 10,000 Services, and a name migration needs two records for each. */
   records: 20_000,
+  /** Records of one Kubernetes namespace, so that one tenant cannot use up those of the datacenter. */
+  recordsPerNamespace: 5_000,
   /** Characters in `ID` and `Service`. */
   nameLength: 256,
   /** Kubernetes assigns one for each IP family. */

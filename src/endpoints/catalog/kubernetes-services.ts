@@ -39,21 +39,34 @@ export const applyKubernetesServices = writeOperation({
     const [puts, deletes] = [args.Put ?? [], args.Delete ?? []]
     validate(puts, deletes)
     await state.write((tx) => {
-      const before = tx.kubernetesServices.all().length
+      const before = tx.kubernetesServices.all()
       for (const id of deletes) tx.deleteKubernetesService(id)
       for (const record of puts) tx.putKubernetesService(record)
-      // Concurrent writes through several servers can exceed the limit slightly. Updates must still succeed then.
-      const { records: limit } = KUBERNETES_SERVICE_LIMITS
-      if (tx.kubernetesServices.all().length > Math.max(limit, before)) {
-        metrics.count('hanse.catalog.limit_reached', 1, { limit: 'kubernetes_services' })
-        throw invalid(`the datacenter has reached the limit of ${limit} records`)
-      }
+      const problem = limitProblem(before, tx.kubernetesServices.all(), puts)
+      if (problem === undefined) return
+      metrics.count('hanse.catalog.limit_reached', 1, { limit: 'kubernetes_services' })
+      throw invalid(problem)
     })
     return true
   },
 })
 
 const invalid = (problem: string) => endpointError('KUBERNETES_SERVICE_INVALID', { problem })
+
+type Records = readonly KubernetesService[]
+
+/** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
+function limitProblem(before: Records, after: Records, puts: Records): string | undefined {
+  const { records: limit, recordsPerNamespace } = KUBERNETES_SERVICE_LIMITS
+  if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} records`
+  if (after.length <= recordsPerNamespace) return undefined
+  const [had, has] = [before, after].map((records) => Map.groupBy(records, ({ Namespace }) => Namespace))
+  const full = puts.find(
+    ({ Namespace }) =>
+      (has?.get(Namespace)?.length ?? 0) > Math.max(recordsPerNamespace, had?.get(Namespace)?.length ?? 0),
+  )
+  return full && `namespace "${full.Namespace}" has reached the limit of ${recordsPerNamespace} records`
+}
 
 function validate(puts: readonly KubernetesService[], deletes: readonly string[]): void {
   const { operations: limit, nameLength } = KUBERNETES_SERVICE_LIMITS

@@ -15,7 +15,7 @@ import { LoginPermissions } from './login-permissions.ts'
 import { DEFAULT_RELEASE, type PodRegistrationSettings } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
 import { registrationsOf } from './pod-instances.ts'
-import { RecordCatalog } from './record-catalog.ts'
+import { exceededLimitOf, RecordCatalog } from './record-catalog.ts'
 import { RegistrationEvents } from './registration-events.ts'
 import {
   ENDPOINT_SLICES,
@@ -127,12 +127,7 @@ export class PodRegistrations {
       // Pods come first, because a record may refer to their named ports.
       const refused = await this.#writePods(client)
       if (this.#recordsError !== undefined) throw this.#recordsError
-      const [rejection] = await this.#records.write(
-        client,
-        this.#pendingServices,
-        (key) => this.#model.outcomeOf(key).records,
-      )
-      if (rejection !== undefined) throw rejection.error
+      await this.#writeRecords(client)
       if (this.#model.dropUnusedPorts()) this.#onChange()
       if (refused !== undefined) throw refused
     } finally {
@@ -187,6 +182,25 @@ export class PodRegistrations {
     for (const key of services) {
       this.#pendingServices.add(key)
       this.#serviceEvents.set(key, model.services.get(key)?.metadata, model.outcomeOf(key).problem)
+    }
+  }
+
+  /** @throws the first rejection, after all other Services have been written */
+  async #writeRecords(client: HttpClient): Promise<void> {
+    const model = this.#model
+    const pending = this.#pendingServices
+    const keys = [...pending]
+    const report = (key: string, error?: Error) =>
+      this.#serviceEvents.set(key, model.services.get(key)?.metadata, error ?? model.outcomeOf(key).problem)
+    try {
+      const rejections = await this.#records.write(client, pending, (key) => model.outcomeOf(key).records)
+      for (const { item: key, error } of rejections) {
+        const reason = exceededLimitOf(error)
+        if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
+      }
+      if (rejections[0] !== undefined) throw rejections[0].error
+    } finally {
+      for (const key of keys) if (!pending.has(key)) report(key)
     }
   }
 

@@ -1,6 +1,7 @@
 /**
  * Syncs KubernetesService records to the servers. Like the pods' instances, the records are cached between resyncs.
  */
+import { messageOf } from '#base'
 import { clientError, type HttpClient, listOf } from '#client'
 import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
@@ -9,6 +10,8 @@ import type { Rejection } from './concurrent-writes.ts'
 const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
 /** Well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
+/** The status with which the servers reject a record. Any other concerns the servers and not one Service. */
+const INVALID = 400
 
 /** The changes to the records of one Service. They are written together, so that its ClusterIP always has an owner. */
 interface Change {
@@ -16,6 +19,20 @@ interface Change {
   readonly records: readonly KubernetesService[]
   readonly deleted: readonly string[]
 }
+
+/** The state of one call of write(). */
+interface Run {
+  readonly pending: Set<string>
+  readonly rejections: Rejection<string>[]
+  /** The error of each namespace that is at a limit. Its further new records would each cost a request in vain. */
+  readonly full: Map<string, unknown>
+}
+
+const namespaceOf = (key: string): string => key.slice(0, key.indexOf('/'))
+
+/** Returns the servers' reason if they rejected a write because there are too many records. */
+export const exceededLimitOf = (error: unknown): string | undefined =>
+  /(?:the datacenter|namespace \S+) has reached the limit of \d+ records/.exec(messageOf(error))?.[0]
 
 /** The same text for equal records, whether a list is empty or null. */
 const textOf = (records: readonly KubernetesService[]): string =>
@@ -73,19 +90,36 @@ export class RecordCatalog {
       if (!this.#uncertain.has(key) && textOf(stored) === textOf(records)) pending.delete(key)
       else changes.push({ key, records, deleted: ids.filter((id) => !records.some(({ ID }) => ID === id)) })
     }
-    const rejections: Rejection<string>[] = []
+    const run: Run = { pending, rejections: [], full: new Map() }
     // Deletions come first, because Kubernetes reuses the ClusterIPs of deleted Services.
-    for (const batch of batchesOf(changes.sort((a, b) => a.records.length - b.records.length))) {
-      try {
-        await this.#put(client, batch)
-        for (const { key } of batch) pending.delete(key)
-      } catch (error) {
-        if (!clientError.is(error, 'API_STATUS')) throw error
-        // The records were validated, so a rejection concerns the servers and not one Service.
-        for (const { key } of batch) rejections.push({ item: key, error })
+    for (const batch of batchesOf(changes.sort((a, b) => a.records.length - b.records.length)))
+      await this.#putAccepted(client, batch, run)
+    return run.rejections
+  }
+
+  /** Halves an invalid batch until the rejected Services are alone, so that they do not hold back the others. */
+  async #putAccepted(client: HttpClient, changes: readonly Change[], run: Run): Promise<void> {
+    const batch = changes.filter(({ key, records }) => {
+      const error = records.length > this.recordsOf(key).length ? run.full.get(namespaceOf(key)) : undefined
+      if (error !== undefined) run.rejections.push({ item: key, error })
+      return error === undefined
+    })
+    if (batch.length === 0) return
+    try {
+      await this.#put(client, batch)
+      for (const { key } of batch) run.pending.delete(key)
+    } catch (error) {
+      if (!clientError.is(error, 'API_STATUS')) throw error
+      if (batch.length > 1 && error.facts['statusCode'] === INVALID) {
+        const half = Math.ceil(batch.length / 2)
+        for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#putAccepted(client, part, run)
+        return
+      }
+      for (const { key } of batch) {
+        run.rejections.push({ item: key, error })
+        if (exceededLimitOf(error) !== undefined) run.full.set(namespaceOf(key), error)
       }
     }
-    return rejections
   }
 
   async #put(client: HttpClient, batch: readonly Change[]): Promise<void> {
