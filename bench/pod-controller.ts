@@ -8,12 +8,15 @@ import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/testing/p
 export interface Used {
   readonly cpuUs: number
   readonly anonymousMib: number
+  /** The highest resident memory so far, without the mapped files, which the kernel can reclaim. */
+  readonly peakMib: number
 }
 
 const used = (): Used => {
   const { user, system } = process.cpuUsage()
-  const [, kib = '0'] = /^RssAnon:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? []
-  return { cpuUs: user + system, anonymousMib: Number(kib) / 1_024 }
+  const status = readFileSync('/proc/self/status', 'utf8')
+  const mib = (field: string) => Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0) / 1_024
+  return { cpuUs: user + system, anonymousMib: mib('RssAnon'), peakMib: mib('VmHWM') - mib('RssFile') }
 }
 
 process.once('message', async (told: PodTasksOptions) => {

@@ -11,22 +11,25 @@ import { InjectionSettings } from '../injection/injection-settings.ts'
 import { PodAdmissions } from '../injection/pod-admissions.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 
+export { CATALOG_RESYNC_MS }
+
 export interface PodTasksOptions {
   readonly kube: Omit<KubeApiOptions, 'token'>
   /** The HTTP API of the servers. */
   readonly server: string
   readonly webhookPort: number
+  readonly qualifiedNames: boolean
 }
 
 /** Runs until the process exits. */
-export async function startPodTasks({ kube, server, webhookPort }: PodTasksOptions): Promise<void> {
+export async function startPodTasks({ kube, server, webhookPort, qualifiedNames }: PodTasksOptions): Promise<void> {
   const api = new KubeApi({ ...kube, token: () => 'controller' })
   const client = new HttpClient({ address: server })
   const { signal } = new AbortController()
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal }
   const settings = InjectionSettings.of({
     ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, overwriteProbes: true, nativeSidecars: true },
-    ...{ image: 'hanse', envoyImage: 'envoy', concurrency: 2 },
+    ...{ image: 'hanse', envoyImage: 'envoy', concurrency: 2, qualifiedNames },
   })
   const pods = new PodRegistrations(settings, dependencies, () => task.trigger())
   const task = new Reconciler(
