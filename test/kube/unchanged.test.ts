@@ -26,7 +26,12 @@ let remote: Namespace
 before(() => {
   clusters = new Clusters()
   loadDatabaseImage(clusters)
-  clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
+  // Many pods restart at once on few cores, so callers can take longer than usual to learn of a terminating pod.
+  clusters.write('small.json', {
+    server: { replicas: 1 },
+    meshGateway: { replicas: 1 },
+    connectInject: { drainSeconds: 5 },
+  })
   const values = '-primary-values small.json -secondary-values small.json'
   clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
   teamA = new Namespace(clusters, 'dc1', 'team-a')
