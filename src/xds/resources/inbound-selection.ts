@@ -38,9 +38,12 @@ export const chainName = (port: InboundPort): string =>
 
 export const permissiveChainName = (port: InboundPort): string => `permissive_${portClusterName(port)}`
 
-/** Whether clients outside the mesh may connect to a port. */
+/**
+ * Whether clients outside the mesh may connect to a port. Only namespaced pods open all ports: on other sidecars,
+ * operators rely on permissive mode leaving the named ports closed.
+ */
 export const acceptsPlaintext = ({ service: { Public }, port }: InboundPort): boolean =>
-  Public.Permissive && port !== 0 && port !== Public.Port
+  Public.Permissive && port !== 0 && port !== Public.Port && (Public.Shared || port === Public.LocalApp.Port)
 
 /** Returns the listener's fields that lead connections to the filter chains of `ports`. */
 export function chainSelection(
