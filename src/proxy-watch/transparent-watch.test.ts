@@ -8,6 +8,7 @@ import {
   ConnectProxyConfig,
   FederationState,
   KubernetesService,
+  KubernetesServicePort,
   Node,
   NodeService,
   ServiceAddress,
@@ -232,6 +233,33 @@ test('a pod IP is dialed as a service with a ClusterIP rather than as an older h
     assert.deepEqual(
       Pods.map(({ Service, AddressPorts }) => `${Service}:${AddressPorts.map(({ Port }) => Port)}`),
       ['etcd:2379', 'etcd-headless:2380'],
+    )
+  })
+})
+
+test('a listed port without a usable upstream is refused, and does not lead to the main port', async () => {
+  await world({}, async ({ write, told }) => {
+    // The SNI of the main port fits Envoy's limit of 255 bytes, but that of the named port does not.
+    const Service = 'a'.repeat(200)
+    const Ports = [
+      KubernetesServicePort.of({ Port: 80, Default: true }),
+      KubernetesServicePort.of({ Port: 81, Name: 'b'.repeat(60) }),
+    ]
+    await write((tx) => {
+      tx.putService(NODE, sidecar(Service))
+      const reach = { ClusterIPs: ['10.96.0.1'], AnyPort: true, AppliesToVirtualIPs: true }
+      tx.putKubernetesService(KubernetesService.of({ ID: 'long', Service, Ports, ...reach }))
+    })
+    const { Upstreams, RefusedPorts } = (await told()).proxyConfig.Transparent
+    const addresses = ['10.96.0.1', '240.0.0.2']
+    const routes = Upstreams.filter(({ Upstream }) => Upstream.Name === Service)
+    assert.deepEqual(
+      routes.map(({ Addresses, AddressPorts }) => [Addresses, AddressPorts]),
+      [[addresses, []]],
+    )
+    assert.deepEqual(
+      RefusedPorts.map(({ Address, Port }) => `${Address}:${Port}`).sort(),
+      addresses.map((each) => `${each}:81`),
     )
   })
 })

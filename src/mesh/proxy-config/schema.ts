@@ -243,6 +243,7 @@ const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules',
     }),
   ),
   ClusterIPs: items(string),
+  RefusedPorts: items(AddressPort),
   Pods: items(
     struct('TransparentPods', {
       Service: string,

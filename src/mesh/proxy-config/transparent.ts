@@ -64,6 +64,7 @@ const NONE: TransparentRules = {
   RoutesPorts: false,
   Upstreams: [],
   ClusterIPs: [],
+  RefusedPorts: [],
   Pods: [],
   Destinations: [],
 }
@@ -83,7 +84,7 @@ export function transparentRules(
     MeshOnly: meshOnly,
     // A pod routes by port from its start, because a later switch would drain its connections.
     RoutesPorts: isPod(context) || pairs.some(({ called }) => called.Kubernetes?.length),
-    ...meshRules(context, pairs.filter(isInMesh), meshOnly),
+    ...meshRules(context, inputs.routes, pairs.filter(isInMesh), meshOnly),
     Destinations: destinationsOf(context, pairs),
   }
 }
@@ -161,9 +162,10 @@ const isDialedByDefaults = (context: UpstreamContext, called: VirtualUpstream): 
 
 function meshRules(
   context: UpstreamContext,
+  routes: readonly ImplicitRoute[],
   pairs: readonly Pair[],
   meshOnly: boolean,
-): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'Pods'> {
+): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods'> {
   const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
   const taken = new Set(byAge.map(({ called }) => called.Address))
   const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
@@ -177,11 +179,11 @@ function meshRules(
   const Pods = podRules(context, byAge, meshOnly ? taken : new Set([...taken, ...local]))
   for (const address of local) taken.add(address)
   const own = claim(({ called, built }) => (isDialedByDefaults(context, called) ? built.addresses().own : []))
-  const rules = pairs.map(({ called, route, built }): TransparentUpstream => {
+  const claimedBy = (route: ImplicitRoute) => {
+    const { called } = route
     const virtual = manual.has(called) ? [called.Address, ...manual.get(called)!] : []
     const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
     return {
-      Upstream: built.upstream,
       Addresses: [
         ...(route.isFallback ? [...virtual, ...(shared.get(called) ?? [])] : []),
         ...ofCluster.flatMap(({ address, port }) => (port === 0 ? address : [])),
@@ -192,7 +194,12 @@ function meshRules(
       ],
       InstanceAddresses: (route.isFallback && own.get(called)) || [],
     }
-  })
+  }
+  const rules = pairs.map(
+    ({ route, built }): TransparentUpstream => ({ Upstream: built.upstream, ...claimedBy(route) }),
+  )
+  const usable = new Set(pairs.map(({ route }) => route))
+  const RefusedPorts = routes.flatMap((route) => (usable.has(route) ? [] : claimedBy(route).AddressPorts))
   // The virtual IP of a named port leads to the same upstream as the Service's port.
   const Upstreams = [...Map.groupBy(rules, ({ Upstream }) => Upstream.ID).values()].map((same) => ({
     Upstream: same[0]!.Upstream,
@@ -200,7 +207,7 @@ function meshRules(
     AddressPorts: same.flatMap(({ AddressPorts }) => AddressPorts),
     InstanceAddresses: same.flatMap(({ InstanceAddresses }) => InstanceAddresses),
   }))
-  return { Upstreams, ClusterIPs: [...clusterIps.values()].flat(), Pods }
+  return { Upstreams, ClusterIPs: [...clusterIps.values()].flat(), RefusedPorts, Pods }
 }
 
 /**

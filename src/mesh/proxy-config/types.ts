@@ -222,12 +222,14 @@ export interface TransparentRules {
   readonly MeshOnly: boolean
   /**
    * Whether connections are routed by address and port. True for a Kubernetes pod, and for any sidecar that may call a
-   * Kubernetes Service. Otherwise `AddressPorts`, `ClusterIPs` and `Pods` are empty.
+   * Kubernetes Service. Otherwise `AddressPorts`, `ClusterIPs`, `RefusedPorts` and `Pods` are empty.
    */
   readonly RoutesPorts: boolean
   readonly Upstreams: readonly TransparentUpstream[]
   /** The addresses at which a connection is refused unless an upstream lists the address or its port. */
   readonly ClusterIPs: readonly string[]
+  /** The listed ports of Kubernetes Services that have no usable upstream. They must not lead to the main port. */
+  readonly RefusedPorts: readonly AddressPort[]
   readonly Pods: readonly TransparentPods[]
   readonly Destinations: readonly TransparentDestination[]
 }

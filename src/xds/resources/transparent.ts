@@ -56,14 +56,19 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
 
 /** Returns named filter chains, and the matcher that selects among them. */
 function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
-  const { Upstreams, Pods, ClusterIPs } = proxyConfig.Transparent
+  const { Upstreams, Pods, ClusterIPs, RefusedPorts } = proxyConfig.Transparent
   const pods = Pods.map((each): AddressedChain => {
     const cluster = podsName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
     const filters = [tcpProxyWithRetries(statPrefix, { cluster })]
     return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
   })
-  const refused = { name: 'refused', filters: [CLOSE_CONNECTION_FILTER], addresses: ClusterIPs, addressPorts: [] }
+  const refused = {
+    name: 'refused',
+    filters: [CLOSE_CONNECTION_FILTER],
+    addresses: ClusterIPs,
+    addressPorts: RefusedPorts,
+  }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
   return matcherRouting(inMesh, destinationChains(proxyConfig))
 }
