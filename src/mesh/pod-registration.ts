@@ -11,6 +11,8 @@ export const POD_UID_META = 'pod-uid'
  * inbound traffic on the same port, each with its own certificate and intentions.
  */
 export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
+/** `Proxy.Config` key that gives a gateway's Envoy the faster statistics tags of a namespaced pod's sidecar. */
+export const FAST_STATS_TAGS_CONFIG = 'envoy_fast_stats_tags'
 /** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
 /**

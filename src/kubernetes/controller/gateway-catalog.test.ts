@@ -112,3 +112,14 @@ test("a service that takes a gateway's name does not block the registration of i
   await register('web')
   await assert.rejects(keep('ingress-gateway', 'web', 'w-1'), { code: 'GATEWAY_NAME_TAKEN' })
 })
+
+test('a gateway is registered with the setting for fast statistics tags only if it has them', async (context) => {
+  const { client } = await (await testServers(context)).start('s1')
+  const instances = gatewayInstances(settings(), [pod('a', true)], service('ClusterIP'))
+  for (const hasFastStatsTags of [true, false]) {
+    const name = `gateway-${hasFastStatsTags}`
+    await reconcileGatewayInstances(client, { kind: 'mesh-gateway', name, hasFastStatsTags }, instances)
+    const [found] = await client.get(instancesOf(name))
+    assert.deepEqual({ ...found!.ServiceProxy?.Config }, hasFastStatsTags ? { envoy_fast_stats_tags: true } : {})
+  }
+})

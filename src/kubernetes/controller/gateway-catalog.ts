@@ -8,6 +8,7 @@
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
+import { FAST_STATS_TAGS_CONFIG } from '#mesh'
 import { isReady, type Pod, type Service } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { serviceAddress, wanAddress } from './gateway-addresses.ts'
@@ -18,6 +19,8 @@ export interface GatewayService {
   /** The service kind in the catalog, e.g. `mesh-gateway`. */
   readonly kind: string
   readonly name: string
+  /** Whether the gateway's Envoy uses the faster statistics tags. Envoy reads the setting when its pod starts. */
+  readonly hasFastStatsTags?: boolean
 }
 
 /** One gateway pod as a catalog instance. */
@@ -162,7 +165,7 @@ const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
 const versionOf = ({ lan, wan, ready }: GatewayInstance): string =>
   `${formatHostPort(lan.host, lan.port)} ${formatHostPort(wan.host, wan.port)} ${ready ? 'passing' : 'critical'}`
 
-function registration({ kind, name }: GatewayService, instance: GatewayInstance): object {
+function registration({ kind, name, hasFastStatsTags }: GatewayService, instance: GatewayInstance): object {
   const { node, nodeAddress, id, lan, wan, ready } = instance
   const addressOf = ({ host, port }: HostPort) => ({ Address: host, Port: port })
   return {
@@ -175,6 +178,7 @@ function registration({ kind, name }: GatewayService, instance: GatewayInstance)
       Service: name,
       ...addressOf(lan),
       TaggedAddresses: { lan: addressOf(lan), wan: addressOf(wan) },
+      ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
         ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },

@@ -95,7 +95,11 @@ export class GatewayTasks {
     const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
       const found = await instances()
       await this.#tasks.localAclReady.promise
-      const gateway = { kind: MESH_GATEWAY, name: meshGateway.service }
+      const gateway = {
+        kind: MESH_GATEWAY,
+        name: meshGateway.service,
+        hasFastStatsTags: settings.injection.qualifiedNames,
+      }
       await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found)
     })
     const secret = federation.createSecret

@@ -205,3 +205,11 @@ test('only the sidecar of a namespaced pod defers the creation of clusters and t
   assert.deepEqual(deferred({ additional_proxy_ids: [] }), [true, true])
   assert.deepEqual(deferred({}), [undefined, undefined])
 })
+
+test('a namespaced sidecar and a gateway that asks for them get the fast statistics tags', () => {
+  const isFast = (config: Json) =>
+    !buildBootstrap({ ...FRONT, config }).stats_config?.stats_tags?.some(
+      ({ tag_name }) => tag_name === 'consul.service',
+    )
+  assert.deepEqual([{ additional_proxy_ids: [] }, { envoy_fast_stats_tags: true }, {}].map(isFast), [true, true, false])
+})

@@ -6,11 +6,12 @@
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
+import { FAST_STATS_TAGS_CONFIG } from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
-import { deferredCreation } from './deferred-creation.ts'
+import { deferredCreation, isNamespacedSidecar } from './deferred-creation.ts'
 import { loginFilters, loginMetadata, type ProxyLogin } from './login.ts'
 import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
@@ -23,7 +24,7 @@ import {
   singleEndpointCluster,
 } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
-import { extractedStatsTags, fixedStatsTags } from './stats-tags.ts'
+import { extractedStatsTags, fastStatsTags, fixedStatsTags } from './stats-tags.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -275,11 +276,16 @@ function kindOfName(name: string) {
   return name.includes('://') ? ('URI' as const) : ('DNS' as const)
 }
 
-function statsConfig({ service, datacenter, omitDeprecatedTags }: BootstrapOptions, settings: BootstrapSettings) {
+function statsConfig(
+  { service, datacenter, config, omitDeprecatedTags }: BootstrapOptions,
+  settings: BootstrapSettings,
+) {
   return {
     stats_tags: [
       ...fixedStatsTags(settings.tags('envoy_stats_tags')),
-      ...extractedStatsTags({ omitDeprecated: omitDeprecatedTags }),
+      ...(isNamespacedSidecar(config) || config[FAST_STATS_TAGS_CONFIG] === true
+        ? fastStatsTags()
+        : extractedStatsTags({ omitDeprecated: omitDeprecatedTags })),
       ...fixedStatsTags({
         local_cluster: service,
         'consul.source.service': service,

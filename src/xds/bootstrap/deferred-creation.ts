@@ -15,9 +15,13 @@ export const DEFERRED_CREATION: Fields = {
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
 
+/** Whether a proxy's `Config` is that of a namespaced pod's sidecar. */
+export const isNamespacedSidecar = (config: Readonly<Record<string, unknown>>): boolean =>
+  Array.isArray(config[ADDITIONAL_PROXIES_CONFIG])
+
 /**
  * Only the sidecars of namespaced pods defer creation. Alerts on other proxies may rely on the statistics of unused
  * clusters.
  */
 export const deferredCreation = (config: Readonly<Record<string, unknown>>): Fields =>
-  Array.isArray(config[ADDITIONAL_PROXIES_CONFIG]) ? DEFERRED_CREATION : {}
+  isNamespacedSidecar(config) ? DEFERRED_CREATION : {}

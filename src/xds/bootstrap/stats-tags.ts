@@ -54,6 +54,54 @@ export function extractedStatsTags({ omitDeprecated }: { readonly omitDeprecated
   return [...destination, ...upstream, ...(omitDeprecated ? [] : deprecated)]
 }
 
+const LABEL = '[^.]+'
+const PREFIX = `(?:${LABEL}~)?`
+const SUBSET = String.raw`(?:${LABEL}\.)?`
+/** From the service to the namespace `default`. The name of an external destination has one more label. */
+const SERVICE = String.raw`${LABEL}\.(?:${LABEL}\.){0,2}?default\.`
+/** A datacenter may have the name of a routing type. */
+const LAST_ROUTING = String.raw`(?!\.(?:internal|query)\.)`
+const ROUTING = `(?:internal|query)${LAST_ROUTING}`
+const AFTER_SERVICE = String.raw`\.(?:${LABEL}\.)??default\.${LABEL}\.${ROUTING}\.`
+
+/**
+ * Like TARGET, for the cluster names that Hanse generates. Literal labels end the backtracking early, and only two
+ * regexes read the long trust domain. Envoy removes from a metric's name whatever the first group of any regex matches.
+ */
+const FAST_TARGET: Readonly<Record<string, string>> = {
+  custom_hash: String.raw`((?:(${LABEL})~)?${SERVICE}${LABEL}\.${ROUTING}\.)`,
+  service_subset: String.raw`(${PREFIX}(?:(${LABEL})\.)?${LABEL}${AFTER_SERVICE})`,
+  service: `(${PREFIX}${SUBSET}(${LABEL})${AFTER_SERVICE})`,
+  namespace: String.raw`(${SUBSET}${LABEL}\.(?=${SUBSET}default\.)(${LABEL})\.(?:default\.)??${LABEL}\.${ROUTING}\.)`,
+  datacenter: String.raw`(${SERVICE}(${LABEL})\.internal${LAST_ROUTING}\.)`,
+  routing_type: String.raw`(${SERVICE}${LABEL}\.(${ROUTING})\.)`,
+  trust_domain: String.raw`(${SERVICE}${LABEL}\.${ROUTING}\.(${LABEL})\.consul\.)`,
+  target: String.raw`((${SERVICE}${LABEL})\.${ROUTING}\.)`,
+  full_target: String.raw`((${SERVICE}${LABEL}\.${ROUTING}\.${LABEL})\.consul\.)`,
+}
+
+/**
+ * The extracted tags for a proxy that may have thousands of clusters. Envoy runs the regexes with the slow
+ * `std::regex` whenever it creates a statistic. The deprecated tags are omitted, as are a cluster's partition and all
+ * peers, which Hanse does not have.
+ */
+export function fastStatsTags(): TagSpecifier[] {
+  const destination = Object.entries(FAST_TARGET).map(([part, expression]) => ({
+    regex: `${CLUSTER}${PASSTHROUGH_PREFIX}${expression}`,
+    tag_name: `consul.destination.${part}`,
+  }))
+  // Envoy tries a regex on every statistic unless the regex starts with a literal label.
+  const upstream = Object.entries(UPSTREAM)
+    .filter(([part]) => part !== 'peer')
+    .flatMap(([part, regex]) =>
+      ['tcp', 'http'].map((root) => ({
+        regex: regex.replace('(?:tcp|http)', root),
+        tag_name: `consul.upstream.${part}`,
+      })),
+    )
+  return [...destination, ...upstream]
+}
+
 /** Tags that have the same value on all metrics of a proxy. */
 export const fixedStatsTags = (tags: Readonly<Record<string, string>>): TagSpecifier[] =>
   Object.entries(tags).map(([tag_name, fixed_value]) => ({ tag_name, fixed_value }))
