@@ -1,18 +1,22 @@
 /**
- * A transparent sidecar that may call 1,000 Kubernetes Services: Envoy's memory, and the xDS bytes that Envoy receives
- * when one endpoint changes. Requires HANSE_ENVOY, the path of an Envoy binary.
+ * A transparent sidecar that may call 1,000 Kubernetes Services: Envoy's memory and startup CPU time, and the xDS bytes
+ * that Envoy receives when one endpoint changes. Requires HANSE_ENVOY, the path of an Envoy binary.
  */
+import { HttpClient } from '#client'
+import { ProxyDefaults } from '#codec'
 import { freePorts } from '#local'
-import { DEFERRED_CREATION } from '#xds'
-import { startEnvoy } from '../test/support/envoy.ts'
+import { ADDITIONAL_PROXIES_CONFIG } from '#mesh'
+import { buildBootstrap } from '#xds'
+import { ENVOY, type Envoy } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { TestBed } from '../test/support/federation.ts'
-import { memoryOf } from './process-use.ts'
+import { cpuUsOf, memoryOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 const SERVICES = 1_000
 const PODS = 3
 const BATCH = 50
+const READY_TIMEOUT_MS = 240_000
 const MIB = 2 ** 20
 
 const pod = (service: number, index: number, Status = 'passing') => {
@@ -33,6 +37,24 @@ const record = (service: number) => ({
   AppliesToVirtualIPs: true,
 })
 
+/** Starts Envoy with the bootstrap of a namespaced pod, and waits until it is ready. */
+async function startSidecar(bed: TestBed, xdsPort: number): Promise<Envoy> {
+  const [port = 0] = await freePorts(1)
+  const bootstrap = buildBootstrap({
+    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', config: { [ADDITIONAL_PROXIES_CONFIG]: [] } },
+    server: { at: { host: '127.0.0.1', port: xdsPort }, token: '' },
+    admin: { host: '127.0.0.1', port },
+    prometheus: { path: '/metrics' },
+    ...{ omitDeprecatedTags: false, accessLogs: ProxyDefaults.zero().AccessLogs, environment: {} },
+  })
+  const args = ['--config-yaml', JSON.stringify(bootstrap), '--concurrency', '1', '--use-dynamic-base-id']
+  const program = bed.programs.start('Envoy', [ENVOY, ...args, '--log-level', 'warning'])
+  const admin = new HttpClient({ address: `127.0.0.1:${port}` })
+  const isReady = async () => (await admin.request('GET', '/ready')).status === 200
+  await eventually('Envoy is ready', isReady, { timeoutMs: READY_TIMEOUT_MS, pollMs: 500 })
+  return { program, admin }
+}
+
 export async function run(): Promise<readonly BenchResult[]> {
   const bed = new TestBed()
   try {
@@ -52,8 +74,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const proxy = { DestinationServiceName: 'web', LocalServicePort: 1, Mode: 'transparent', TransparentProxy }
     const sidecar = { Kind: 'connect-proxy', Name: 'web-proxy', Address: '127.0.0.1', Port: inbound, Proxy: proxy }
     await put('/v1/agent/service/register', sidecar)
-    const flags = ['--config-yaml', JSON.stringify(DEFERRED_CREATION)]
-    const { program, admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'web-proxy', flags })
+    const { program, admin } = await startSidecar(bed, grpc)
     const stat = async (name: string) => {
       const { body } = await admin.request('GET', `/stats?filter=${encodeURIComponent(`^${name}$`)}`)
       return Number(/: (\d+)/.exec(String(body))?.[1])
@@ -62,6 +83,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const received = () => stat('cluster.local_agent.upstream_cx_rx_bytes_total')
     await eventually('Envoy has all services', async () => (await healthy(SERVICES - 1)) === PODS)
     const memory = memoryOf(program.pid) / MIB
+    const cpuS = cpuUsOf(program.pid) / 1e6
 
     const before = await received()
     await put('/v1/catalog/register', pod(7, 0, 'critical'))
@@ -70,6 +92,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const question = 'A transparent sidecar that may call 1,000 services'
     return [
       benchResult(`${question}: anonymous memory of Envoy`, 'MiB', memory, undefined, { valueAtMost: 60 }),
+      benchResult(`${question}: CPU time of Envoy until it is ready`, 's', cpuS, undefined),
       benchResult(`${question}: xDS update when one endpoint changes`, 'bytes', bytes, undefined, {
         valueAtMost: 1_000,
       }),
