@@ -209,7 +209,8 @@ test('reads require operator:read and changes require operator:write', async (co
   const shown = ['raft/configuration', 'autopilot/configuration', 'autopilot/health', 'autopilot/state']
   for (const path of shown) {
     assert.equal((await as('', s2, 'GET', `/v1/operator/${path}`)).status, 403, path)
-    assert.equal((await as(reader, s2, 'GET', `/v1/operator/${path}`)).status, 200, path)
+    // The health routes return 429 until autopilot has seen both servers healthy.
+    await eventually(path, async () => assert.equal((await as(reader, s2, 'GET', `/v1/operator/${path}`)).status, 200))
   }
   assert.equal((await as(reader, s2, 'PUT', '/v1/operator/autopilot/configuration', {})).status, 403)
   assert.equal((await as(reader, s2, 'POST', '/v1/operator/raft/transfer-leader')).status, 403)
