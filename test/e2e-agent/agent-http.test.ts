@@ -37,6 +37,7 @@ const LEFT_OUT: ReadonlyMap<number, string> = new Map([
     'the recorded alias check "al" included itself and could not recover from critical; Hanse excludes the check itself',
   ]),
   [267, 'a probing check had not run yet in the recording, so it was not critical'],
+  [772, 'Hanse accepts ?ns= in service lookups, which the community edition rejects'],
   [773, 'the whole catalog of the recording'],
   [777, 'config entries are not served yet'],
 ])
