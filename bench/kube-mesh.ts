@@ -135,7 +135,7 @@ async function measure(clusters: Clusters, dc1: KubeDatacenter, dc2: KubeDatacen
   startBareEnvoy(clusters, image)
   const [used, bare] = [memoryOf(clusters, sidecar), memoryOf(clusters, `pod/${BARE_ENVOY}`)]
   return [
-    benchResult('a new pod is ready → the other cluster calls it', 's', newPodS, CONSUL.newPodS, { valueAtMost: 2 }),
+    benchResult('a new pod is ready → the other cluster calls it', 's', newPodS, CONSUL.newPodS, { valueAtMost: 1.5 }),
     benchResult('intention written → enforced in the other cluster', 's', intentionS, CONSUL.intentionS, {
       valueAtMost: 0.3,
     }),
