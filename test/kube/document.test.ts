@@ -209,7 +209,8 @@ test('the API server accepts the examples of intentions across namespaces and of
 })
 
 test('the chart renders the values for managed clusters', () => {
-  const rendered = (values: string) => clusters.sh(`helm template consul ./charts/hanse --values ${values}`)
+  const rendered = (values: string) =>
+    clusters.sh(`helm template consul ./charts/hanse --api-versions security.openshift.io/v1 --values ${values}`)
   write('openshift.yaml', /^ {2}openshift:$/m)
   assert.match(rendered('openshift.yaml'), /securitycontextconstraints/)
   write('gke.yaml', /^ {2}webhookPort: 10250$/m)
