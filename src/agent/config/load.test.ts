@@ -288,8 +288,11 @@ check { id = "n" name = "node" ttl = "30s" service_id = "w1" token = "t" }`)
   const [check] = config.checks
   const { Ports, Proxy: sidecar } = AgentServiceDefinition.fromJson(service, '', { unknownKeys: 'refuse' })
   assert.deepEqual([sidecar?.Upstreams?.[0]?.LocalBindPort, sidecar?.Upstreams?.[0]?.DestinationPort], [2, 'admin'])
-  const admin = { Name: 'admin', Port: 81, Default: false }
-  assert.deepEqual([Ports, sidecar?.LocalServicePorts], [[{ Name: 'http', Port: 80, Default: true }, admin], [admin]])
+  const admin = { Name: 'admin', Port: 81, Default: false, Protocol: '' }
+  assert.deepEqual(
+    [Ports, sidecar?.LocalServicePorts],
+    [[{ Name: 'http', Port: 80, Default: true, Protocol: '' }, admin], [admin]],
+  )
   assert.equal(AgentServiceDefinition.fromJson(service, '', { unknownKeys: 'refuse' }).Checks?.[0]?.CheckID, 'c')
   assert.equal(AgentCheckDefinition.fromJson(check, '', { unknownKeys: 'refuse' }).CheckID, 'n')
 })
