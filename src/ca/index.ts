@@ -10,3 +10,4 @@ export { CertificateExpiries, type CertificateExpiry, type CertificateKind } fro
 export { type LeafInput, leafsWakeAtMs, MAX_LEAFS, newLeafManager, stepLeafs } from './leaf-manager.ts'
 export { formatSpiffeId, parseSpiffeId, type SpiffeId, serverNames, serviceId, trustDomainOf } from './names.ts'
 export { isRootCertificate } from './primary.ts'
+export * from './trust-record.ts'

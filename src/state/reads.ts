@@ -13,6 +13,7 @@ import { preparedQueryReads } from './prepared-query-accessors.ts'
 import { sessionReads } from './session-accessors.ts'
 import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
+import { trustReads } from './trust-accessors.ts'
 
 export function createReads(source: ReadSource): ReadTx {
   return {
@@ -20,6 +21,7 @@ export function createReads(source: ReadSource): ReadTx {
     ...kvReads(source),
     ...configEntryReads(source),
     ...operatorReads(source),
+    ...trustReads(source),
     ...aclReads(source),
     ...caReads(source),
     ...sessionReads(source),

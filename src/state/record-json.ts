@@ -16,6 +16,7 @@ const HIDDEN = '<hidden>'
  */
 const SECRETS: ReadonlySet<string> = new Set([
   'secretid',
+  'secretvalue',
   'keypem',
   'privatekey',
   'serviceaccountjwt',

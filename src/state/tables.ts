@@ -16,10 +16,12 @@ import type {
   DataSet,
   DirEntry,
   FederationState,
+  FederationTrust,
   FollowedPrimary,
   HealthCheck,
   Json,
   KubernetesService,
+  MemberReport,
   Node,
   NodeCoordinate,
   NodeService,
@@ -27,6 +29,7 @@ import type {
   ReplicationTerm,
   ServiceVirtualIp,
   Session,
+  TrustSecret,
 } from '#codec'
 import { type Change, META_PREFIX, type StoredRecord } from '#store'
 import {
@@ -71,6 +74,7 @@ import {
 } from './session-declarations.ts'
 import { Slots } from './slots.ts'
 import { type ChangeTracker, type Row, Table, type TableDeclaration, values } from './table.ts'
+import { federationTrustTable, memberReportsTable, trustSecretsTable } from './trust-declarations.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
 /**
@@ -131,6 +135,9 @@ export class Tables {
   readonly preparedQueries: Table<PreparedQuery>
   readonly virtualAddresses: Table<ServiceVirtualIp>
   readonly kubernetesServices: Table<KubernetesService>
+  readonly federationTrust: Table<FederationTrust>
+  readonly memberReports: Table<MemberReport>
+  readonly trustSecrets: Table<TrustSecret>
   readonly names: ServiceNames
   readonly #appliers = new Map<string, Applier>()
 
@@ -166,6 +173,9 @@ export class Tables {
     this.preparedQueries = this.#add(preparedQueriesTable)
     this.virtualAddresses = this.#add(virtualIpsTable)
     this.kubernetesServices = this.#add(kubernetesServicesTable)
+    this.federationTrust = this.#add(federationTrustTable)
+    this.memberReports = this.#add(memberReportsTable)
+    this.trustSecrets = this.#add(trustSecretsTable)
     this.names = new ServiceNames(this.services)
   }
 

@@ -14,6 +14,7 @@ import type { KvReads, KvWrites } from './kv-accessors.ts'
 import type { OperatorReads, OperatorWrites } from './operator-accessors.ts'
 import type { PreparedQueryReads, PreparedQueryWrites } from './prepared-query-accessors.ts'
 import type { SessionReads, SessionWrites } from './session-accessors.ts'
+import type { TrustReads, TrustWrites } from './trust-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */
@@ -30,6 +31,7 @@ export interface ReadTx
     KvReads,
     ConfigEntryReads,
     OperatorReads,
+    TrustReads,
     AclReads,
     CAReads,
     SessionReads,
@@ -49,6 +51,7 @@ export interface WriteTx
     KvWrites,
     ConfigEntryWrites,
     OperatorWrites,
+    TrustWrites,
     AclWrites,
     CAWrites,
     SessionWrites,

@@ -13,6 +13,7 @@ import { preparedQueryWrites } from './prepared-query-accessors.ts'
 import { createReads } from './reads.ts'
 import { sessionWrites } from './session-accessors.ts'
 import type { WriteTx } from './transactions.ts'
+import { trustWrites } from './trust-accessors.ts'
 
 export function createWrites(plan: WritePlan): WriteTx {
   return {
@@ -21,6 +22,7 @@ export function createWrites(plan: WritePlan): WriteTx {
     ...kvWrites(plan),
     ...configEntryWrites(plan),
     ...operatorWrites(plan),
+    ...trustWrites(plan),
     ...aclWrites(plan),
     ...caWrites(plan),
     ...sessionWrites(plan),

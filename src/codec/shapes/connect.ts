@@ -20,6 +20,7 @@ import {
   wireOnly,
 } from '../schema/schema.ts'
 import { queryMeta, raftIndex } from './common.ts'
+import { IssuerPolicy } from './trust.ts'
 
 /**
  * A CA root and the intermediates that chain to it. `SigningCert` and `SigningKey` are always empty in messages between
@@ -61,6 +62,8 @@ export const IndexedCARoots = struct('IndexedCARoots', {
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
+  /** Hanse extension: the issuers that proxies accept. Null if every certificate that chains to a root is valid. */
+  IssuerPolicy: jsonOmitEmpty(wireOmitEmpty(pointer(IssuerPolicy))),
   ...queryMeta,
 })
 export type IndexedCARoots = ReturnType<typeof IndexedCARoots.of>

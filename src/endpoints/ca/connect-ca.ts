@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/federation.md §9, docs/protocol/rpc.md §10 "ConnectCA".
  */
-import { csrIdentity, trustDomainOf } from '#ca'
+import { csrIdentity, issuerPolicyOf, trustDomainOf } from '#ca'
 import {
   any,
   CAConfiguration,
@@ -48,6 +48,7 @@ export function readCARoots(tx: ReadTx): IndexedCARoots {
     TrustDomain: stored.ClusterID === '' ? '' : trustDomainOf(stored.ClusterID),
     Roots,
     ...data,
+    IssuerPolicy: issuerPolicyOf(tx.federationTrust()),
     Index: ModifyIndex,
   })
 }

@@ -1,0 +1,58 @@
+/**
+ * Queries and edits of the federation's trust record (codec/shapes/trust.ts). Pure.
+ *
+ * The record has at most one active member for each datacenter. A member that has left or was evicted stays in the
+ * record, so that its issuers stay revoked even if the datacenter is invited again.
+ */
+import { foldCase } from '#base'
+import { type FederationMember, type FederationTrust, IssuerPolicy } from '#codec'
+
+const isActive = ({ Status }: FederationMember): boolean => Status === 'active'
+const isNamed = ({ Datacenter }: FederationMember, name: string): boolean => foldCase(Datacenter) === foldCase(name)
+
+/** Returns the members that have neither left nor been evicted, including the primary. */
+export function activeMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
+  return (trust?.Members ?? []).filter(isActive)
+}
+
+/** Returns the active member with this name, which is case-insensitive. */
+export function activeMember(trust: FederationTrust | undefined, datacenter: string): FederationMember | undefined {
+  return activeMembers(trust).find((member) => isNamed(member, datacenter))
+}
+
+/** Whether a datacenter has left or was evicted, and has not joined again. False for an unknown datacenter. */
+export function isFormerMember(trust: FederationTrust | undefined, datacenter: string): boolean {
+  const entries = (trust?.Members ?? []).filter((member) => isNamed(member, datacenter))
+  return entries.length > 0 && !entries.some(isActive)
+}
+
+/** Changes a datacenter's active member. Returns an equal record if there is no such member. */
+export function withMember(
+  trust: FederationTrust,
+  datacenter: string,
+  change: (member: FederationMember) => FederationMember,
+): FederationTrust {
+  const Members = trust.Members?.map((each) => (isActive(each) && isNamed(each, datacenter) ? change(each) : each))
+  return { ...trust, Members: Members ?? null }
+}
+
+/** Orders trust records, and the reports that cite one. @returns a positive number if `a` is newer */
+export function compareTrustVersions(
+  a: Pick<FederationTrust, 'Epoch' | 'Version'>,
+  b: Pick<FederationTrust, 'Epoch' | 'Version'>,
+): number {
+  return a.Epoch - b.Epoch || a.Version - b.Version
+}
+
+/** Returns the issuers that proxies accept, or null if the record restricts nothing yet. */
+export function issuerPolicyOf(trust: FederationTrust | undefined): IssuerPolicy | null {
+  const former = (trust?.Members ?? []).filter((member) => !isActive(member))
+  if (trust === undefined || (trust.IssuerBinding === '' && former.length === 0)) return null
+  const revoked = former.map(({ Datacenter }) => Datacenter).filter((name) => isFormerMember(trust, name))
+  return IssuerPolicy.of({
+    Enforced: trust.IssuerBinding === 'enforced',
+    Issuers: activeMembers(trust).flatMap(({ Issuers }) => Issuers ?? []),
+    RevokedSubjects: former.flatMap(({ Issuers }) => (Issuers ?? []).map(({ Subject }) => Subject)),
+    RevokedDatacenters: [...new Set(revoked)],
+  })
+}

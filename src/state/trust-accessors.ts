@@ -1,0 +1,88 @@
+/**
+ * Read and write accessors for federation trust: the trust record, the members' reports and the local secrets.
+ */
+import { FederationTrust, type MemberReport, TrustSecret } from '#codec'
+import type { WritePlan } from './plan.ts'
+import { isSameRecord } from './records.ts'
+import { values } from './table.ts'
+import type { ReadSource } from './tables.ts'
+import { federationTrustKey } from './trust-declarations.ts'
+
+export interface TrustReads {
+  /** Returns undefined until the primary has created the record, or until a secondary has replicated it. */
+  federationTrust(): FederationTrust | undefined
+  /** The latest report of each member. Only the primary stores reports. */
+  readonly memberReports: {
+    get(datacenter: string): MemberReport | undefined
+    all(): readonly MemberReport[]
+  }
+  readonly trustSecrets: {
+    get(name: string): string | undefined
+    withPrefix(prefix: string): readonly TrustSecret[]
+  }
+}
+
+/** Each write returns whether anything changed. */
+export interface TrustWrites {
+  /** Changes the trust record in the primary, and raises its version if anything changed. */
+  updateFederationTrust(change: (trust: FederationTrust) => FederationTrust): boolean
+  /** Stores a trust record with the version that it has, as a replica. */
+  putFederationTrust(trust: FederationTrust): boolean
+  putMemberReport(report: MemberReport): boolean
+  deleteMemberReport(datacenter: string): boolean
+  putTrustSecret(name: string, value: string): boolean
+  deleteTrustSecret(name: string): boolean
+}
+
+export function trustReads(source: ReadSource): TrustReads {
+  return {
+    federationTrust() {
+      const { federationTrust } = source.tables()
+      source.see(federationTrust.recordTopic(federationTrustKey))
+      return federationTrust.get(federationTrustKey)?.value
+    },
+    memberReports: {
+      get(datacenter) {
+        const { memberReports } = source.tables()
+        source.see(memberReports.recordTopic(datacenter))
+        return memberReports.get(datacenter)?.value
+      },
+      all() {
+        const { memberReports } = source.tables()
+        source.see(memberReports.allTopic())
+        return values(memberReports.rows)
+      },
+    },
+    trustSecrets: {
+      get(name) {
+        const { trustSecrets } = source.tables()
+        source.see(trustSecrets.recordTopic(name))
+        return trustSecrets.get(name)?.value.SecretValue
+      },
+      withPrefix(prefix) {
+        const { trustSecrets } = source.tables()
+        source.see(trustSecrets.allTopic())
+        return values(trustSecrets.rows).filter(({ Name }) => Name.startsWith(prefix))
+      },
+    },
+  }
+}
+
+export function trustWrites(plan: WritePlan): TrustWrites {
+  const putFederationTrust = (trust: FederationTrust) =>
+    plan.put(plan.tables().federationTrust, federationTrustKey, trust)
+  return {
+    putFederationTrust,
+    updateFederationTrust(change) {
+      const before = plan.tables().federationTrust.get(federationTrustKey)?.value ?? FederationTrust.of()
+      const after = { ...change(before), Version: before.Version }
+      if (isSameRecord(before, after)) return false
+      return putFederationTrust({ ...after, Version: before.Version + 1 })
+    },
+    putMemberReport: (report) => plan.put(plan.tables().memberReports, report.Datacenter, report),
+    deleteMemberReport: (datacenter) => plan.delete(plan.tables().memberReports, datacenter),
+    putTrustSecret: (Name, SecretValue) =>
+      plan.put(plan.tables().trustSecrets, Name, TrustSecret.of({ Name, SecretValue })),
+    deleteTrustSecret: (name) => plan.delete(plan.tables().trustSecrets, name),
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * Declares the tables of federation trust: the replicated trust record, the members' reports and the local secrets.
+ */
+import { FederationTrust, MemberReport, TrustSecret } from '#codec'
+import { joinKey } from './keys.ts'
+import type { TableDeclaration } from './table.ts'
+
+const SINGLETON_KEY = 'only'
+export const federationTrustKey: string = joinKey('federation-trust', SINGLETON_KEY)
+
+export const federationTrustTable: TableDeclaration<FederationTrust> = {
+  name: 'federation-trust',
+  schema: FederationTrust,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
+  indexes: {},
+}
+
+export const memberReportsTable: TableDeclaration<MemberReport> = {
+  name: 'member-reports',
+  schema: MemberReport,
+  matchesKey: ({ Datacenter }, key) => Datacenter === key,
+  indexes: {},
+}
+
+export const trustSecretsTable: TableDeclaration<TrustSecret> = {
+  name: 'trust-secrets',
+  schema: TrustSecret,
+  matchesKey: ({ Name }, key) => Name === key,
+  indexes: {},
+}
