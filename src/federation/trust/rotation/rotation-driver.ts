@@ -1,0 +1,139 @@
+/**
+ * Runs the steps of the rotation in the trust record, on the primary's leader.
+ *
+ * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { type Clock, type Logger, messageOf, Pause } from '#base'
+import type { Rotation, RotationWait } from '#codec'
+import type { State, WriteTx } from '#state'
+import type { StagedRotation } from '../staged-rotation.ts'
+import { type CurrentStep, currentStep, type RotationTarget, runningRotation, withStepDone } from './rotation-record.ts'
+
+/** How soon a waiting step runs again if neither the trust record nor a report changes. */
+const RETRY_MS = 1_000
+/** The shortest time between two runs of a waiting step, so that a stream of reports cannot keep the leader busy. */
+const MIN_INTERVAL_MS = 50
+const MAX_WAITS = 64
+const MAX_REASON_LENGTH = 400
+
+export interface RotationDriverDependencies {
+  readonly state: State
+  /** Returns the members that have not applied the latest trust record, or whose Kubernetes Secrets are out of date. */
+  readonly unsettled: () => readonly RotationWait[]
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** The registry of StagedRotations, and the leader task that runs them. */
+export class RotationDriver {
+  readonly #dependencies: RotationDriverDependencies
+  readonly #registered = new Map<string, StagedRotation>()
+
+  constructor(dependencies: RotationDriverDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  register(target: RotationTarget, rotation: StagedRotation): void {
+    this.#registered.set(target, rotation)
+  }
+
+  /** Returns undefined if this server cannot rotate the target. */
+  rotationOf(target: string): StagedRotation | undefined {
+    return this.#registered.get(target)
+  }
+
+  /**
+   * Starts the leader task. It is idle unless the trust record names this datacenter as the primary.
+   *
+   * @returns a function that stops the task
+   */
+  lead(leading: AbortSignal): () => void {
+    const stopped = new AbortController()
+    void this.#run(AbortSignal.any([leading, stopped.signal]))
+    return () => stopped.abort()
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { state, clock, log } = this.#dependencies
+    const pause = new Pause(clock)
+    while (!signal.aborted) {
+      const { value: rotation, watch } = state.read((tx) => {
+        const trust = tx.federationTrust()
+        const running = trust?.Primary === state.datacenter ? runningRotation(trust) : undefined
+        // Most steps wait for a report.
+        if (running) tx.memberReports.all()
+        return running
+      })
+      try {
+        if (rotation && (await this.#advance(rotation, signal))) continue
+      } catch (error) {
+        if (!signal.aborted) log.warn('failed to record the progress of the rotation', { error: messageOf(error) })
+      }
+      if (rotation) await pause.wait(MIN_INTERVAL_MS, signal)
+      const cancel = watch.onFire(() => pause.end())
+      await pause.wait(rotation ? RETRY_MS : Number.POSITIVE_INFINITY, signal)
+      cancel()
+    }
+  }
+
+  /** Runs the current step once, and records the result. @returns whether the step is complete */
+  async #advance(rotation: Rotation, signal: AbortSignal): Promise<boolean> {
+    const { state, clock, log } = this.#dependencies
+    const step = currentStep(rotation)
+    const waits = step ? await this.#attempt(rotation, step, signal) : []
+    if (signal.aborted) return false
+    if (waits.length > 0) {
+      await this.#recordWaits(rotation, waits)
+      return false
+    }
+    const { value: isRecorded } = await state.write((tx) => {
+      const stored = this.#sameStep(tx, rotation)
+      if (stored === undefined) return false
+      if (step?.stage === 'retire') this.rotationOf(step.target)?.end?.(tx)
+      return tx.updateFederationTrust((trust) => ({ ...trust, Rotation: withStepDone(stored, clock.wallMs()) }))
+    })
+    if (isRecorded) log.info('rotation step complete', { rotation: rotation.ID, step: step?.name })
+    return true
+  }
+
+  async #attempt(rotation: Rotation, step: CurrentStep, signal: AbortSignal): Promise<readonly RotationWait[]> {
+    const { state, unsettled } = this.#dependencies
+    const Datacenter = state.datacenter
+    const staged = this.rotationOf(step.target)
+    if (staged === undefined || step.stage === undefined) {
+      return [{ Datacenter, Reason: `its leader cannot run the step "${step.name}"` }]
+    }
+    // A pod that starts from an outdated Secret needs the old material, so the Secrets are updated before it goes.
+    const secrets = () => (step.stage === 'retire' ? unsettled() : [])
+    try {
+      const before = secrets()
+      if (before.length > 0) return before
+      const waits = await staged[step.stage]({ id: step.materialId, compromised: rotation.Compromised, signal })
+      return waits.length > 0 ? waits : secrets()
+    } catch (error) {
+      return [{ Datacenter, Reason: messageOf(error) }]
+    }
+  }
+
+  async #recordWaits(rotation: Rotation, waits: readonly RotationWait[]): Promise<void> {
+    const WaitingFor = waits
+      .slice(0, MAX_WAITS)
+      .map(({ Datacenter, Reason }) => ({ Datacenter, Reason: Reason.slice(0, MAX_REASON_LENGTH) }))
+    if (isDeepStrictEqual(WaitingFor, rotation.WaitingFor)) return
+    await this.#dependencies.state.write((tx) => {
+      const trust = tx.federationTrust()
+      const stored = this.#sameStep(tx, rotation)
+      // The version stays the same. Otherwise a step that waits for members to apply the latest version would raise
+      // that version each time that one of them had caught up.
+      if (trust && stored) tx.putFederationTrust({ ...trust, Rotation: { ...stored, WaitingFor } })
+    })
+  }
+
+  /** Returns the stored rotation, unless it was superseded, or advanced by another leader, while the step ran. */
+  #sameStep(tx: WriteTx, { ID, Done }: Rotation): Rotation | undefined {
+    const trust = tx.federationTrust()
+    const stored = trust?.Primary === this.#dependencies.state.datacenter ? runningRotation(trust) : undefined
+    return stored?.ID === ID && stored.Done === Done ? stored : undefined
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Queries and edits of the `Rotation` in the trust record. Pure.
+ *
+ * A step is named `<target>:<stage>`. There is one rotation at a time: a request during a rotation either appends steps
+ * to that rotation or supersedes it.
+ */
+import { type FederationTrust, Rotation, ZERO_TIME } from '#codec'
+
+/**
+ * The kinds of trust material, in the order of their rotation. Each kind guards the ones after it: a stolen token can
+ * fetch a snapshot with the keys of both CAs, and a forged server certificate can join the WAN pool and receive its key.
+ * "tokens" are the ACL tokens that a stolen replication token could read.
+ */
+export const ROTATION_TARGETS = ['tokens', 'replication', 'server-ca', 'mesh-root', 'gossip'] as const
+export type RotationTarget = (typeof ROTATION_TARGETS)[number]
+
+const STAGES = ['distribute', 'activate', 'retire'] as const
+
+export interface RotationRequest {
+  /** The ID of the rotation, if the request starts one. */
+  readonly id: string
+  readonly targets: readonly RotationTarget[]
+  readonly wallMs: number
+  readonly compromised?: boolean
+  /**
+   * Whether a rotation in progress starts again with new material, together with `targets`. This is needed if the
+   * material of that rotation is stolen or lost. `compromised` implies it.
+   */
+  readonly supersede?: boolean
+  /**
+   * Whether all new material is in use before any old material is withdrawn. After the loss of a primary, `retire` waits
+   * for that datacenter, and must not hold up the next target.
+   */
+  readonly retireLast?: boolean
+}
+
+/** The step that the primary has to run next. */
+export interface CurrentStep {
+  readonly name: string
+  /** A name that a later release may have written, so not necessarily a RotationTarget. */
+  readonly target: string
+  /** Undefined if a later release has written a stage that this release does not know. */
+  readonly stage: (typeof STAGES)[number] | undefined
+  /** Identifies the new material. It differs each time that a rotation comes back to a target. */
+  readonly materialId: string
+}
+
+/** Returns the rotation that is in progress, if any. */
+export function runningRotation(trust: FederationTrust | undefined): Rotation | undefined {
+  const rotation = trust?.Rotation ?? undefined
+  return rotation?.FinishedAt === ZERO_TIME ? rotation : undefined
+}
+
+/** Returns the names of the steps that rotate these targets, in order. */
+export function rotationSteps(targets: readonly string[]): readonly string[] {
+  return inOrder(targets).flatMap((target) => STAGES.map((stage) => `${target}:${stage}`))
+}
+
+const inOrder = (targets: readonly string[]) => ROTATION_TARGETS.filter((target) => targets.includes(target))
+const targetOf = (step: string) => step.split(':')[0] ?? ''
+
+/** Returns the targets that have a step left. */
+export function unfinishedTargets(rotation: Rotation | undefined): readonly RotationTarget[] {
+  return inOrder((rotation?.Steps ?? []).slice(rotation?.Done).map(targetOf))
+}
+
+/**
+ * Starts a rotation, or queues the targets behind the rotation in progress. Either way, each target gets material that
+ * is generated after this change, so a datacenter that the same transaction evicts never receives it.
+ */
+export function withRotation(trust: FederationTrust, request: RotationRequest): FederationTrust {
+  const { id, targets, wallMs, compromised = false, supersede = compromised } = request
+  const running = runningRotation(trust)
+  if (running !== undefined && !supersede) return { ...trust, Rotation: withQueuedTargets(running, targets) }
+  const Targets = inOrder([...targets, ...unfinishedTargets(running)])
+  const steps = rotationSteps(Targets)
+  const isLast = (step: string) => request.retireLast === true && step.endsWith(':retire')
+  const rotation = Rotation.of({
+    ID: id,
+    Targets,
+    Compromised: compromised || running?.Compromised === true,
+    StartedAt: new Date(wallMs).toISOString(),
+    Steps: [...steps.filter((step) => !isLast(step)), ...steps.filter(isLast)],
+  })
+  return { ...trust, Rotation: rotation }
+}
+
+function withQueuedTargets(rotation: Rotation, targets: readonly RotationTarget[]): Rotation {
+  const steps = rotation.Steps ?? []
+  // The step at `Done` may be running, so only the steps after it are sure to generate their material later.
+  const later = steps.slice(rotation.Done + 1)
+  const added = targets.filter((target) => !later.includes(`${target}:${STAGES[0]}`))
+  return {
+    ...rotation,
+    Targets: inOrder([...(rotation.Targets ?? []), ...added]),
+    Steps: [...steps, ...rotationSteps(added)],
+  }
+}
+
+/** Returns the first step that is not complete, or undefined if all are. */
+export function currentStep({ ID, Steps, Done }: Rotation): CurrentStep | undefined {
+  const name = Steps?.[Done]
+  if (name === undefined) return undefined
+  const target = targetOf(name)
+  const earlier = (Steps ?? []).slice(0, Done).filter((step) => step === name).length
+  const stage = STAGES.find((each) => name === `${target}:${each}`)
+  return { name, target, stage, materialId: earlier === 0 ? ID : `${ID}-${earlier + 1}` }
+}
+
+/** Marks the current step as complete. */
+export function withStepDone(rotation: Rotation, wallMs: number): Rotation {
+  const Done = rotation.Done + 1
+  const FinishedAt = Done < (rotation.Steps?.length ?? 0) ? ZERO_TIME : new Date(wallMs).toISOString()
+  return { ...rotation, Done, FinishedAt, WaitingFor: null }
+}
