@@ -59,3 +59,5 @@ export {
 export { type PolicyRules, parseRules } from './rules.ts'
 export { checkLookupId, type StoredObjects } from './stored-objects.ts'
 export { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
+export { assertionExpiry, assertToken, isAssertionOf, parseAssertion } from './token-assertion.ts'
+export { hashedToken, isGuessable, publicKeyOf, signWithToken, verifyTokenSignature } from './token-keys.ts'

@@ -3,14 +3,14 @@
  *
  * Source: test/vectors/http-acl.json "acl token".
  */
-import { formatDuration, type Random } from '#base'
+import { formatDuration, type Random, tokenLookupHash } from '#base'
 import type { ACLToken } from '#codec'
 import { ANONYMOUS_ACCESSOR, isUuid, RESERVED_ID_PREFIX } from './builtin-ids.ts'
 import { checkIdentities } from './check-identities.ts'
 import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
-import { isExpired } from './resolve.ts'
+import { HIDDEN_SECRET, isExpired } from './resolve.ts'
 import { resolveLinks, type StoredObjects } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
@@ -50,6 +50,7 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
       ...given,
       AccessorID: given.AccessorID || generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
       SecretID: given.SecretID || generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
+      Verifier: null,
       KubernetesPod: null,
       CreateTime: createTime,
       ExpirationTime: expirationTime(given, wallMs, dependencies.bounds),
@@ -75,8 +76,8 @@ export function prepareChangedToken(
   }
   const refused = forbiddenChange(given, before)
   if (refused !== undefined) throw aclError('TOKEN_CHANGE_REFUSED', { text: refused })
-  const { SecretID, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime } = before
-  const immutable = { SecretID, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime }
+  const { SecretID, Verifier, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime } = before
+  const immutable = { SecretID, Verifier, Local, AuthMethod, KubernetesPod, CreateTime, ExpirationTime }
   return finalize({ ...given, ...immutable, ExpirationTTL: 0 }, stored)
 }
 
@@ -97,6 +98,7 @@ export function prepareClone(source: ACLToken, description: string, dependencies
     ...source,
     AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
     SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
+    Verifier: null,
     Description: description === '' ? source.Description : description,
     CreateTime: timeText(wallMs),
     CreateIndex: 0,
@@ -204,8 +206,14 @@ function expirationInvalid(text: string) {
   return aclError('TOKEN_EXPIRATION_INVALID', { text })
 }
 
+/** Whether an update leaves the secret as it is. A client may send back the redacted secret that it has read. */
+function keepsSecret(given: string, { SecretID, Verifier }: ACLToken): boolean {
+  if (given === '' || given === SecretID || given === HIDDEN_SECRET) return true
+  return Verifier !== null && tokenLookupHash(given) === Verifier.LookupHash
+}
+
 function forbiddenChange(given: ACLToken, before: ACLToken): string | undefined {
-  if (given.SecretID !== '' && given.SecretID !== before.SecretID) return "Changing a token's SecretID is not permitted"
+  if (!keepsSecret(given.SecretID, before)) return "Changing a token's SecretID is not permitted"
   if (given.Local !== before.Local) return `Cannot toggle local mode of ${before.AccessorID}`
   if (given.AuthMethod !== '' && given.AuthMethod !== before.AuthMethod) {
     return `Cannot change AuthMethod of ${before.AccessorID}`

@@ -25,7 +25,10 @@ export interface AclPort {
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
   readonly replicatesTokens: boolean
-  /** Returns an empty string if no replication token is set. */
+  /**
+   * Returns the secret with which this datacenter calls the primary: its member credential, or else its replication
+   * token. Returns an empty string if it has neither.
+   */
   replicationToken(): string
   /**
    * Returns the agent's recovery tokens and node name. `tokens` has every recovery token, with an empty string for an

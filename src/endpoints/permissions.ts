@@ -14,6 +14,13 @@ export interface AuthorizationContext {
   readonly acl: AclPort
 }
 
+/** A server of another datacenter that makes a call. */
+export interface RemoteCaller {
+  readonly datacenter: string
+  readonly hasCredential: boolean
+  readonly withholdsSecrets: boolean
+}
+
 /** A token's identity and authorizer. */
 export class AclPermissions {
   /** The token's accessor ID; empty for the server's internal calls and when ACLs are disabled. */
@@ -28,8 +35,27 @@ export class AclPermissions {
    * ACLs do not apply.
    */
   readonly preconditions: Watch | undefined
+  /**
+   * The datacenter in the certificate of another datacenter's server that made the call. Set only for `Federation.*`
+   * operations and for the calls of invited members.
+   */
+  readonly callerDatacenter: string | undefined
+  /** The datacenter whose member credential the caller has presented, together with its server certificate. */
+  readonly member: string | undefined
+  /** Whether replies must not contain the secrets of tokens, whatever the token allows. */
+  readonly withholdsSecrets: boolean
 
-  constructor(accessor: string, allows: Authorizer, key: string, authenticated: boolean, preconditions?: Watch) {
+  constructor(
+    accessor: string,
+    allows: Authorizer,
+    key: string,
+    authenticated: boolean,
+    preconditions?: Watch,
+    caller?: RemoteCaller,
+  ) {
+    this.callerDatacenter = caller?.datacenter
+    this.member = caller?.hasCredential ? caller.datacenter : undefined
+    this.withholdsSecrets = caller?.withholdsSecrets ?? false
     this.accessor = accessor
     this.allows = allows
     this.key = key
@@ -53,7 +79,7 @@ export class AclPermissions {
  * The part of `AclPermissions` that is identical for all tokens with the same rules. Cached results may depend only on
  * this part.
  */
-export type SharedPermissions = Pick<AclPermissions, 'allows'>
+export type SharedPermissions = Pick<AclPermissions, 'allows'> & Partial<Pick<AclPermissions, 'withholdsSecrets'>>
 
 /** Full permissions, for the server's internal calls and when ACLs are disabled. */
 export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)

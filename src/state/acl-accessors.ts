@@ -5,7 +5,7 @@
  * claims a name also writes a guard key for that name (see slots.ts), so that concurrent claims conflict. Objects are
  * validated by the RPC handlers, not here.
  */
-import { foldCase } from '#base'
+import { foldCase, tokenLookupHash } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import {
   ACLBootstrap,
@@ -31,6 +31,7 @@ interface Source {
 export interface AclTokensReader {
   get(accessor: string): ACLToken | undefined
   bySecret(secret: string): ACLToken | undefined
+  byLookupHash(hash: string): ACLToken | undefined
   all(): readonly ACLToken[]
   ofPolicy(policyId: string): readonly ACLToken[]
   ofRole(roleId: string): readonly ACLToken[]
@@ -139,7 +140,8 @@ export function aclReads(source: Source): AclReads {
   return {
     aclTokens: {
       get: (accessor) => one(tables().aclTokens, tokenKey(accessor)),
-      bySecret: (secret) => only(tables().aclTokens, 'secret', secret),
+      bySecret: (secret) => only(tables().aclTokens, 'secret', tokenLookupHash(secret)),
+      byLookupHash: (hash) => only(tables().aclTokens, 'secret', hash),
       all: () => every(tables().aclTokens),
       ofPolicy: (id) => under(tables().aclTokens, 'policy', foldCase(id)),
       ofRole: (id) => under(tables().aclTokens, 'role', foldCase(id)),
@@ -207,7 +209,7 @@ export function aclWrites(plan: WritePlan): AclWrites {
     relyOnLocalTokens: () => plan.relyOnGuard(LOCAL_TOKENS_GUARD),
     claimAclSecret(secret) {
       const { aclTokens } = plan.tables()
-      if (!aclTokens.bucket('secret', secret)?.size) plan.takeGuard(`${aclTokens.name}:${secret}`)
+      if (!aclTokens.bucket('secret', tokenLookupHash(secret))?.size) plan.takeGuard(`${aclTokens.name}:${secret}`)
     },
     deleteAclToken: (accessor) => plan.delete(plan.tables().aclTokens, tokenKey(accessor)),
     putAclPolicy: (policy) => putNamed(plan.tables().aclPolicies, policyKey(policy.ID), policy),

@@ -4,7 +4,7 @@
  * Tokens are keyed by accessor ID. Lookups by secret use an in-memory index, so that a secret never appears in a store
  * key, or in a watch topic name outside this directory.
  */
-import { foldCase } from '#base'
+import { foldCase, tokenLookupHash } from '#base'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken, string, struct, uint } from '#codec'
 import { joinKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
@@ -28,12 +28,18 @@ function copyHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
   return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
 }
 
+/** Returns the lookup hash of a token's secret, which a hashed replica stores in place of the secret. */
+function lookupHashes({ SecretID, Verifier }: ACLToken): readonly string[] {
+  if (SecretID !== '') return [tokenLookupHash(SecretID)]
+  return Verifier === null ? [] : [Verifier.LookupHash]
+}
+
 export const aclTokensTable: TableDeclaration<ACLToken> = {
   name: 'acl-tokens',
   schema: ACLToken,
   matchesKey: ({ AccessorID }, key) => foldCase(AccessorID) === key,
   indexes: {
-    secret: { of: ({ SecretID }) => [SecretID], slot: () => 'acl-tokens' },
+    secret: { of: lookupHashes, slot: () => 'acl-tokens' },
     policy: { of: ({ Policies }) => linked(Policies) },
     role: { of: ({ Roles }) => linked(Roles) },
     method: { of: ({ AuthMethod }) => (AuthMethod === '' ? [] : [AuthMethod]) },

@@ -23,6 +23,7 @@ import {
   time,
   uint,
   wireOmitEmpty,
+  wireOnly,
   withJson,
 } from '../schema/schema.ts'
 import { raftIndex, waitNs } from './common.ts'
@@ -98,6 +99,9 @@ export const ACLKubernetesPod = struct('ACLKubernetesPod', {
 })
 export type ACLKubernetesPod = ReturnType<typeof ACLKubernetesPod.of>
 
+/** What a datacenter stores in place of a secret that it must not know (acl/token-keys.ts). */
+const ACLTokenVerifier = struct('ACLTokenVerifier', { LookupHash: string, PublicKey: string })
+
 const tokenFields = {
   AccessorID: string,
   SecretID: string,
@@ -115,6 +119,8 @@ const tokenFields = {
 /** `ExpirationTTL` appears only in requests; a stored token has `ExpirationTime`. */
 export const aclTokenFields = {
   ...tokenFields,
+  /** Hanse extension: set in a hashed replica, whose `SecretID` is empty. */
+  Verifier: wireOnly(wireOmitEmpty(pointer(ACLTokenVerifier))),
   ExpirationTTL: jsonOmitEmpty(ttl),
   CreateTime: time,
   Hash: bytes,

@@ -1,0 +1,72 @@
+/**
+ * Proves the possession of an ACL token to a datacenter that must not learn the token's secret.
+ *
+ * A token's secret determines an Ed25519 key pair. A hashed replica of the token has a verifier in place of the
+ * secret: the lookup hash and the public key. Neither can be presented as a token. Both let their holder test guesses
+ * of the secret offline, which is hopeless for a UUID but not for a word that an operator chose: see isGuessable().
+ */
+import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto'
+import { tokenLookupHash } from '#base'
+import type { ACLToken } from '#codec'
+import { ANONYMOUS_SECRET } from './builtin-ids.ts'
+
+/** What a signature is for. A signature that was made for one purpose is invalid for every other. */
+export type SignaturePurpose = 'assertion' | 'promotion'
+
+/** A stored token, with either a secret or a verifier. */
+export type VerifiableToken = Pick<ACLToken, 'SecretID' | 'Verifier'>
+
+/** The PKCS #8 encoding of an Ed25519 key, up to its 32-byte seed (RFC 8410 §7). */
+const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex')
+const MIN_UNGUESSABLE_CHARACTERS = 22
+
+function privateKeyOf(secret: string): KeyObject {
+  const seed = createHmac('sha256', 'hanse token signing key 1').update(secret).digest()
+  return createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' })
+}
+
+function signedBytes(purpose: SignaturePurpose, message: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from(`hanse token ${purpose} 1\0`), message])
+}
+
+/** Returns a token's public key in base64url, or '' for the anonymous token, whose secret everybody knows. */
+export function publicKeyOf({ SecretID, Verifier }: VerifiableToken): string {
+  if (SecretID === '') return Verifier?.PublicKey ?? ''
+  if (SecretID === ANONYMOUS_SECRET) return ''
+  return createPublicKey(privateKeyOf(SecretID)).export({ format: 'jwk' }).x ?? ''
+}
+
+/** Signs a message with the key that a token's secret determines. @returns the signature in base64url */
+export function signWithToken(secret: string, purpose: SignaturePurpose, message: Uint8Array): string {
+  return sign(null, signedBytes(purpose, message), privateKeyOf(secret)).toString('base64url')
+}
+
+/** Whether the holder of a stored token has signed a message. False for a malformed key or signature. */
+export function verifyTokenSignature(
+  token: VerifiableToken,
+  purpose: SignaturePurpose,
+  message: Uint8Array,
+  signature: string,
+): boolean {
+  try {
+    const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x: publicKeyOf(token) }, format: 'jwk' })
+    return verify(null, signedBytes(purpose, message), key, Buffer.from(signature, 'base64url'))
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Returns a token with a verifier in place of its secret. The empty secret is also safe in a server of an earlier
+ * release, which takes an empty token for the anonymous one.
+ */
+export function hashedToken(token: ACLToken): ACLToken {
+  const { SecretID } = token
+  if (SecretID === '' || SecretID === ANONYMOUS_SECRET) return token
+  return { ...token, SecretID: '', Verifier: { LookupHash: tokenLookupHash(SecretID), PublicKey: publicKeyOf(token) } }
+}
+
+/** Whether a secret is too short to withstand offline guessing. Only a configured token can have such a secret. */
+export function isGuessable(secret: string): boolean {
+  return secret !== '' && secret !== ANONYMOUS_SECRET && secret.length < MIN_UNGUESSABLE_CHARACTERS
+}
