@@ -51,11 +51,14 @@ export interface CallOptions {
   readonly onUnreadable?: OnUndecodableRecord
   /** The client's address, used to share blocking query slots fairly. Empty for the server's internal calls. */
   readonly remoteAddress?: string
+  /** The datacenter in the client's server certificate; unset if the client has presented none. */
+  readonly callerDatacenter?: string | undefined
 }
 
 export interface WireContext {
   readonly signal?: AbortSignal | undefined
   readonly remote: string
   readonly client?: string
+  readonly callerDatacenter?: string | undefined
   readonly isServerOf?: ((datacenter: string | undefined) => boolean) | undefined
 }

@@ -16,6 +16,7 @@ import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { withAclPreconditions } from './acl-preconditions.ts'
 import { datacenterOf, isLookupBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
+import { operationNameOf, originalCaller } from './caller-datacenter.ts'
 import { distancesFrom } from './catalog/distances.ts'
 import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
@@ -44,6 +45,7 @@ import {
   forwardingTarget,
   type RoutingContext,
   rejectMisdirectedPrimaryCall,
+  rejectRelayedServerCall,
 } from './routing.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
@@ -189,7 +191,7 @@ export class Endpoints {
 
   /** Returns whether the operation with this RPC method name is a write. */
   isWrite(method: string): boolean {
-    return this.#operations.get(method)?.access === 'write'
+    return this.#operations.get(operationNameOf(method))?.access === 'write'
   }
 
   /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
@@ -246,12 +248,15 @@ export class Endpoints {
    *   error, whose message is sent unchanged
    */
   async handle(method: string, body: Buffer, context: WireContext): Promise<Buffer> {
-    const operation = this.#operations.get(method)
+    const operation = this.#operations.get(operationNameOf(method))
     if (operation === undefined) {
       throw new UnknownMethodError(method, this.#services.has(serviceOf(method)) ? 'method' : 'service')
     }
     this.#options.metrics.count('consul.rpc.request')
-    const options = { ...context, remoteAddress: context.client ?? context.remote }
+    const options = {
+      ...originalCaller(method, context, this.datacenter),
+      remoteAddress: context.client ?? context.remote,
+    }
     try {
       return operation.access === 'read'
         ? await this.#handleRead(operation, decode(operation.args, body, MSGPACK_REQUEST_LIMITS), options)
@@ -286,7 +291,7 @@ export class Endpoints {
         options.onUnreadable,
       )
     }
-    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options)
+    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options, this.datacenter)
     if (askLeader) return decode(operation.reply, await askLeader(encode(operation.args, args)))
     return await this.#run(operation, args, options)
   }
@@ -315,9 +320,10 @@ export class Endpoints {
     const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) {
       rejectMisdirectedPrimaryCall(operation, args, this)
+      rejectRelayedServerCall(operation, args, options, this)
       return this.#forward(operation, args, target, options)
     }
-    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options)
+    const askLeader = createLeaderForwarder(operation, this.#options.ports.servers, options, this.datacenter)
     if (askLeader) return askLeader(encode(operation.args, args))
     return encode(operation.reply, await this.#run(operation, args, options))
   }
@@ -475,6 +481,7 @@ export class Endpoints {
       permissions,
       currentPermissions,
       remoteAddress,
+      callerDatacenter: options.callerDatacenter,
       signal,
       callRemote: ask,
       readToken,

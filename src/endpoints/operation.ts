@@ -164,6 +164,12 @@ export interface CallContext extends ReadContext {
   readonly acl: AclPort
   /** The client's address; empty for the server's internal calls. */
   readonly remoteAddress: string
+  /**
+   * The datacenter in the caller's server certificate, in lower case, also after a follower has forwarded the call to
+   * the leader. Undefined for HTTP clients, client agents and internal calls. It names the last datacenter on the
+   * path, which is the origin only for an operation with `callers`, because no datacenter relays such an operation.
+   */
+  readonly callerDatacenter?: string | undefined
   /** Resolves the token's permissions again, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
   currentPermissions(): AclPermissions | Promise<AclPermissions>
   /** Resolves the permissions of a different token. @throws HanseError ACL_NOT_FOUND */

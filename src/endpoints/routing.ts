@@ -4,9 +4,10 @@
  * Source: docs/protocol/rpc.md §7.
  */
 
-import { messageOf } from '#base'
+import { foldCase, messageOf } from '#base'
 import { netError } from '#net'
 import { datacenterOf, type RoutingFields, remoteErrorCode } from './addressing.ts'
+import { methodOnBehalfOf } from './caller-datacenter.ts'
 import { endpointError } from './errors.ts'
 import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
 import type { AuthorizationContext } from './permissions.ts'
@@ -60,6 +61,8 @@ export function rejectMisdirectedPrimaryCall(
 export interface RpcClientIdentity {
   /** The client's address, for logging. */
   readonly remote: string
+  /** The datacenter in the client's server certificate. */
+  readonly callerDatacenter?: string | undefined
   /**
    * Returns whether the client has authenticated as a server of the given datacenter, or of any datacenter if none is
    * given. Unset if the client has not authenticated as a server.
@@ -80,6 +83,26 @@ export function authorizeServerOnlyCall<A extends RoutedArgs>(
 }
 
 /**
+ * Rejects a server-only call that another datacenter wants relayed to a third one, which would see this datacenter's
+ * certificate and take this datacenter for the caller.
+ *
+ * @throws HanseError SERVERS_ONLY
+ */
+export function rejectRelayedServerCall<A extends RoutedArgs>(
+  operation: OperationBase<A, unknown>,
+  args: A,
+  { callerDatacenter, remote }: RpcClientIdentity,
+  here: Datacenters,
+): void {
+  if (!isOtherDatacenter(callerDatacenter, here.datacenter) || operation.callers?.(args, here) === undefined) return
+  throw endpointError('SERVERS_ONLY', { operation: operation.name, datacenter: here.datacenter, remote })
+}
+
+function isOtherDatacenter(caller: string | undefined, datacenter: string): caller is string {
+  return caller !== undefined && caller !== foldCase(datacenter)
+}
+
+/**
  * Returns a function that forwards a call to the leader, if the operation is leader-only and this server is not the
  * leader.
  *
@@ -90,13 +113,21 @@ export function authorizeServerOnlyCall<A extends RoutedArgs>(
 export function createLeaderForwarder(
   { name, onLeader }: Pick<AnyOperation, 'name' | 'onLeader'>,
   servers: Ports['servers'],
-  caller: { readonly signal?: AbortSignal | undefined },
+  caller: { readonly signal?: AbortSignal | undefined; readonly callerDatacenter?: string | undefined },
+  datacenter: string,
 ): ((body: Buffer) => Promise<Buffer>) | undefined {
   if (!onLeader || !servers || servers.leading) return undefined
   return async (body) => {
-    const { signal } = caller
+    const { signal, callerDatacenter } = caller
+    const call = (method: string) =>
+      servers.callLeader(method, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     try {
-      return await servers.callLeader(name, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
+      if (!isOtherDatacenter(callerDatacenter, datacenter)) return await call(name)
+      return await call(methodOnBehalfOf(name, callerDatacenter)).catch((error: unknown) => {
+        // A leader of an earlier release knows only the plain name, and has no use for the caller's datacenter.
+        if (netError.is(error, 'RPC_REMOTE') && messageOf(error).startsWith("rpc: can't find ")) return call(name)
+        throw error
+      })
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
       const text = messageOf(error)

@@ -22,6 +22,8 @@ import { Diagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
 import type { FederationStatus } from './status/status.ts'
 import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
+import { TrustCore } from './trust/trust-core.ts'
+import type { LocalServers } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
 import { asServer } from './wan/servers.ts'
 import { WanFlood } from './wan/wan-flood.ts'
@@ -47,6 +49,7 @@ export interface FederationDependencies {
   readonly link: WanLink
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
+  readonly calls: LocalServers
   readonly state: State
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
@@ -73,6 +76,8 @@ export class Federation {
   readonly statusOperation: StatusOperation
   /** Receives the traffic reports of mesh gateways. */
   readonly trafficOperation: TrafficOperation
+  /** The trust record, the members' reports, and the tasks and operations of the trust components. */
+  readonly trust: TrustCore
   readonly #stops: (() => void)[] = []
   #endpoints: Endpoints | undefined
   #antiEntropy: FederationStateAntiEntropy | undefined
@@ -106,6 +111,16 @@ export class Federation {
       retryFailed,
     })
     this.identity = new PrimaryIdentity(options.primaryDatacenter, dependencies)
+    this.trust = new TrustCore(
+      { ...options, primary: () => this.#options.primaryDatacenter },
+      {
+        ...dependencies,
+        router: this.router,
+        identity: this.identity,
+        endpoints: () => this.#connected,
+        log: dependencies.log.named('trust'),
+      },
+    )
     this.#replicators = new Replicators(options.primaryDatacenter, {
       ...dependencies,
       identity: this.identity,
@@ -143,6 +158,7 @@ export class Federation {
       this.statusOperation,
       this.trafficOperation,
       this.#history.operation,
+      ...this.trust.operations,
     ]
   }
 
@@ -214,6 +230,7 @@ export class Federation {
     this.#diagnostics.start()
     this.#stops.push(() => this.#diagnostics.stop())
     if (!this.#options.enabled) return
+    this.#stops.push(this.trust.start())
     this.#probe.start()
     this.#stops.push(() => this.#probe.stop())
     if (wan) this.#stops.push(wan.on((event) => this.#onGossip(event)))
@@ -240,7 +257,9 @@ export class Federation {
     const endpoints = this.#connected
     const stopAntiEntropy = this.#startAntiEntropy(endpoints)
     const stopRest = this.#primary ? this.#startPrimary(endpoints) : this.#startReplicators(endpoints)
+    const stopTrust = this.trust.lead()
     const stop = () => {
+      stopTrust()
       stopRest()
       stopAntiEntropy()
     }
@@ -342,6 +361,7 @@ export class Federation {
   /** Forces a full resync of replication. Called after the replication token has changed. */
   retryReplication(): void {
     this.#replicators.resync()
+    this.trust.wake()
   }
 
   /** Federation states are replicated only when every server in this datacenter and in the primary supports them. */
@@ -448,5 +468,6 @@ export class Federation {
     this.#wanJoin?.wake()
     this.#antiEntropy?.wake()
     this.#replicators.wake()
+    this.trust.wake()
   }
 }

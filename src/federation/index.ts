@@ -14,10 +14,14 @@ export { type FederationSecret, parseFederationSecret, renderFederationSecret } 
 export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { federationSettings } from './secret/server-settings.ts'
 export type { CertificateStatus, DatacenterStatus, FederationProblem, FederationStatus } from './status/status.ts'
+export { membershipError } from './trust/errors.ts'
+export { authorizeMember, memberOperation } from './trust/member-authorization.ts'
 export type { RotationRun, RotationStep, StagedRotation } from './trust/staged-rotation.ts'
+export type { TrustCore } from './trust/trust-core.ts'
 export { LocalServers } from './wan/local-servers.ts'
 export {
   asServer,
+  datacenterOfCertificate,
   datacentersWithoutServers,
   isServerCertificate,
   isServerMemberEvent,

@@ -192,6 +192,10 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Coordinate.ListNodes': { needs: [node('read')] },
   'Coordinate.Node': { needs: [node('read')], args: ON_LEDGER },
   'Coordinate.Update': { needs: [node('write')], args: { ...ON_LEDGER, Coord: coordinate } },
+  'Federation.Report': { open: 'a member authenticates with its certificate and credential' },
+  'Federation.ReportChanged': { open: 'it only triggers a report that would be gathered a moment later anyway' },
+  'Federation.ServerReport': { open: 'it tells the servers of the datacenter which certificates are in use' },
+  'Federation.TrustRecord': { open: 'a member authenticates with its certificate and credential' },
   'FederationState.Apply': {
     needs: [operator('write')],
     args: { Op: 'delete', State: { Datacenter: 'dc9' } },

@@ -11,7 +11,7 @@ import {
   TRUST_BUNDLES_PATH,
   TrustBundles,
 } from '#endpoints'
-import { isServerCertificate } from '#federation'
+import { datacenterOfCertificate, isServerCertificate } from '#federation'
 import type { Gossip } from '#gossip'
 import {
   type ConnectionInfo,
@@ -91,6 +91,7 @@ export async function listen(
     const isServerOf = (datacenter: string | undefined) =>
       !info.clientAgent &&
       (!certificatesIdentifyServers(options) || isServerCertificate(info.peerNames, config.domain, datacenter))
+    const callerDatacenter = info.clientAgent ? undefined : datacenterOfCertificate(info.peerNames, config.domain)
     const { maxBodyBytes } = only ?? {}
     serveRpcStream(
       stream,
@@ -98,7 +99,7 @@ export async function listen(
         if (only && method !== only.method) throw new UnknownMethodError(method, 'service')
         const answer = async () => {
           await turns.wait(info.client)
-          return endpoints.handle(method, body, { signal, remote, client: info.client, isServerOf })
+          return endpoints.handle(method, body, { signal, remote, client: info.client, isServerOf, callerDatacenter })
         }
         return drain.count(answer(), endpoints.isWrite(method))
       },

@@ -44,6 +44,10 @@ export const FederationMember = struct('FederationMember', {
   JoinedAt: time,
   /** When the datacenter left or was evicted. */
   EndedAt: time,
+  /** Whether all of an active member's servers have left gossip. The member may return, and no change waits for it. */
+  Absent: bool,
+  /** Whether the member is a former primary that was replaced after its loss, and has not reported since. */
+  Lost: bool,
   /** Whether the datacenter has ever held the federation secret, which is also true after a conversion. */
   HeldSecret: bool,
   /** The SHA-256 hashes, in hex, of the valid member credentials. There are two during a rotation. */
@@ -160,6 +164,8 @@ export const MemberReport = struct('MemberReport', {
   Unreported: list(string),
   /** The Kubernetes Secrets that the datacenter's controller has not updated yet. */
   StaleSecrets: list(string),
+  /** The datacenters that the member treats as evicted, although the primary has forgotten their eviction. */
+  LostEvictions: list(string),
   ...raftIndex,
 })
 export type MemberReport = ReturnType<typeof MemberReport.of>

@@ -24,6 +24,8 @@ const SCHEMA_TAG = 'ft_schema'
 const CALLER_DATACENTERS_TAG = 'ft_cd'
 /** Advertises support for namespace wildcards in intentions. */
 const NAMESPACE_WILDCARDS_TAG = 'ft_nw'
+/** Advertises support for federation trust: the trust record and the reports. */
+const TRUST_TAG = 'ft_tr'
 
 /**
  * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
@@ -69,6 +71,7 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
     ft_si: '1',
     [CALLER_DATACENTERS_TAG]: '1',
     [NAMESPACE_WILDCARDS_TAG]: '1',
+    [TRUST_TAG]: '1',
   }
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
@@ -119,6 +122,8 @@ export interface ServerMember {
   readonly callerDatacenters: boolean
   /** Whether the server supports namespace wildcards in intentions. */
   readonly namespaceWildcards: boolean
+  /** Whether the server supports federation trust. */
+  readonly trust: boolean
   /** The highest store schema version that the server can read; 1 if not advertised. */
   readonly schema: number
   /** Whether the server's datacenter has ACLs enabled; undefined if not advertised. */
@@ -139,6 +144,12 @@ export function isServerCertificate(dnsNames: readonly string[], domain: string,
     const of = name.slice('server.'.length, -end.length)
     return datacenter === undefined ? /^[^.]+$/.test(of) : of === datacenter.toLowerCase()
   })
+}
+
+/** Returns the datacenter, in lower case, of the first server name among a certificate's DNS SANs. */
+export function datacenterOfCertificate(dnsNames: readonly string[], domain: string): string | undefined {
+  const name = dnsNames.find((each) => isServerCertificate([each], domain))
+  return name?.toLowerCase().split('.')[1]
 }
 
 const INTEGER = /^-?\d+$/
@@ -170,6 +181,7 @@ export function asServer(member: Member): ServerMember | undefined {
     federationStates: tags.ft_fs === '1',
     callerDatacenters: tags[CALLER_DATACENTERS_TAG] === '1',
     namespaceWildcards: tags[NAMESPACE_WILDCARDS_TAG] === '1',
+    trust: tags[TRUST_TAG] === '1',
     schema: Number(tags[SCHEMA_TAG] ?? 1),
     acls: tags.acls === '1' ? true : tags.acls === '0' ? false : undefined,
     status: member.status,

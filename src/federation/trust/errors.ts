@@ -1,0 +1,43 @@
+/**
+ * Errors of federation membership: the trust record, reports, eviction and departure.
+ */
+import { errorTable } from '#base'
+
+export const membershipError = errorTable({
+  TRUST_NOT_FEDERATED: {
+    status: 400,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot manage federation trust: datacenter "${datacenter}" is not federated through mesh gateways`,
+    hint: () => 'set connect.enable_mesh_gateway_wan_federation on its servers',
+  },
+  TRUST_PRIMARY_UNSUPPORTED: {
+    status: 501,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot manage federation trust: primary "${datacenter}" keeps no list of members, because ${reason}`,
+    hint: () => 'run this release of Hanse on all servers of the primary',
+  },
+  TRUST_NOT_READY: {
+    status: 503,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot manage federation trust: datacenter "${datacenter}" has no list of members yet`,
+    hint: () => 'retry in a few seconds; if the error persists, run: hanse federation status',
+  },
+  MEMBER_REFUSED: {
+    status: 403,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Permission denied: datacenter "${datacenter}" ${reason}`,
+    hint: () => 'to list the members, run in the primary: hanse federation members',
+  },
+  MEMBER_REPORT_INVALID: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot store the trust report of datacenter "${datacenter}": ${reason}`,
+    hint: () => 'run the same release of Hanse in that datacenter and in the primary',
+  },
+  TRUST_RECORD_REFUSED: {
+    status: 500,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot replicate the list of members from "${datacenter}": ${reason}`,
+    hint: () => 'to see which primary each datacenter follows, run there: hanse federation status',
+  },
+})

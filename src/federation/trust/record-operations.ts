@@ -1,0 +1,107 @@
+/**
+ * The RPCs with which a secondary replicates the trust record and reports to the primary.
+ */
+import { createHash } from 'node:crypto'
+import { untilAborted } from '#base'
+import { activeMember } from '#ca'
+import {
+  Empty,
+  encode,
+  FederationTrust,
+  MemberReport,
+  MemberReportRequest,
+  TrustRecordReply,
+  TrustRecordRequest,
+} from '#codec'
+import type { CallContext, CallOperation, Endpoints } from '#endpoints'
+import type { State } from '#state'
+import { membershipError } from './errors.ts'
+import { authorizeMember, memberOperation } from './member-authorization.ts'
+
+/** How long the primary holds a request for a record that has not changed. */
+export const RECORD_WAIT_MS = 30_000
+/** Limits how far one request raises the version, so that a hostile member cannot exhaust the number range. */
+const MAX_VERSION_STEP = 100_000
+const MAX_REPORT_BYTES = 256 * 1024
+const MAX_REPORTED_SERVERS = 64
+/** Names from a report appear in the output of commands, and in the record as reasons to wait. */
+const MAX_REPORTED_NAME_LENGTH = 256
+
+function digestOf(trust: FederationTrust): string {
+  const bytes = encode(FederationTrust, { ...trust, CreateIndex: 0, ModifyIndex: 0 })
+  return createHash('sha256').update(bytes).digest('hex')
+}
+
+/** After a snapshot restore, raises the version above the member's, because members accept no older record. */
+async function overtake(state: Pick<State, 'write'>, known: TrustRecordRequest): Promise<void> {
+  await state.write((tx) => {
+    const trust = tx.federationTrust()
+    if (trust?.Primary !== known.Primary || trust.Epoch !== known.Epoch || trust.Version >= known.Version) return
+    tx.putFederationTrust({ ...trust, Version: Math.min(known.Version + 1, trust.Version + MAX_VERSION_STEP) })
+  })
+}
+
+async function untilChanged({ state, clock }: CallContext, digest: string, signal: AbortSignal): Promise<void> {
+  const { value, watch } = state.read((tx) => tx.federationTrust())
+  if (value === undefined || digestOf(value) !== digest) return
+  const { promise, resolve } = Promise.withResolvers<void>()
+  const cancel = watch.onFire(resolve)
+  const timer = clock.after(RECORD_WAIT_MS, resolve)
+  try {
+    await untilAborted(promise, signal)
+  } finally {
+    cancel()
+    timer.cancel()
+  }
+}
+
+/** Declares the blocking read of the trust record. */
+export function recordOperation(
+  state: State,
+  endpoints: () => Endpoints,
+): CallOperation<TrustRecordRequest, TrustRecordReply> {
+  return memberOperation({
+    name: 'Federation.TrustRecord',
+    args: TrustRecordRequest,
+    reply: TrustRecordReply,
+    async run(context, args) {
+      // This is also a read barrier, so a server that has lost its store fails here and does not hold the request.
+      await overtake(state, args)
+      await endpoints().waiterSlots.withSlot(`member ${args.Member}`, context.signal(), (signal) =>
+        untilChanged(context, args.Digest, signal),
+      )
+      // The change may have been this member's eviction.
+      await authorizeMember(context, args)
+      const Trust = state.read((tx) => tx.federationTrust()).value ?? null
+      return TrustRecordReply.of({ Trust, Digest: Trust ? digestOf(Trust) : '' })
+    },
+  })
+}
+
+/** @throws MEMBER_REPORT_INVALID */
+export function checkReport(report: MemberReport, datacenter: string): void {
+  const invalid = (reason: string) => membershipError('MEMBER_REPORT_INVALID', { datacenter, reason })
+  if (report.Datacenter !== datacenter) throw invalid('a datacenter may report only for itself')
+  if (encode(MemberReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
+  const servers = [...(report.Servers ?? []).map(({ Name }) => Name), ...(report.Unreported ?? [])]
+  if (servers.length > MAX_REPORTED_SERVERS) throw invalid(`it lists more than ${MAX_REPORTED_SERVERS} servers`)
+  const lagging = (report.Servers ?? []).flatMap(({ Proxies }) => Proxies.Lagging ?? [])
+  const names = [...servers, ...lagging, ...(report.StaleSecrets ?? []), ...(report.LostEvictions ?? [])]
+  if (names.some((name) => name.length > MAX_REPORTED_NAME_LENGTH || /\p{Cc}/u.test(name))) {
+    throw invalid(`a name is longer than ${MAX_REPORTED_NAME_LENGTH} characters or contains a control character`)
+  }
+}
+
+/** Stores a member's report in the primary. It is not declared as a write, because nothing is replicated back. */
+export const reportOperation = memberOperation({
+  name: 'Federation.Report',
+  args: MemberReportRequest,
+  reply: Empty,
+  async run({ state }, { Report }, { Datacenter, ID }) {
+    checkReport(Report, Datacenter)
+    await state.write((tx) => {
+      if (activeMember(tx.federationTrust(), Datacenter)?.ID === ID) tx.putMemberReport(Report)
+    })
+    return Empty.of()
+  },
+})

@@ -1,0 +1,52 @@
+/**
+ * Decides what a secondary stores when the primary sends its trust record. Pure.
+ *
+ * A primary that was restored from a snapshot, or replaced, may have forgotten an eviction. The secondary then keeps
+ * the eviction in its replica and reports it. The primary does not adopt the eviction, because a hostile secondary
+ * could otherwise evict any datacenter.
+ */
+import { activeMember, isFormerMember } from '#ca'
+import type { FederationMember, FederationTrust } from '#codec'
+
+export interface Replica {
+  readonly trust: FederationTrust
+  /** The datacenters that this secondary treats as evicted although the primary does not. */
+  readonly lostEvictions: readonly string[]
+}
+
+/** Returns why a secondary must not store the record that `primary` has sent, or undefined if it may. */
+export function refusalOf(
+  stored: FederationTrust | undefined,
+  received: FederationTrust,
+  primary: string,
+): string | undefined {
+  if (received.Primary !== primary) return `its record names "${received.Primary}" as the primary`
+  if (stored === undefined) return undefined
+  if (stored.Promotion !== null && received.Epoch < stored.Epoch + (stored.Primary === primary ? 0 : 1)) {
+    return `its record is from before the promotion of "${stored.Primary}"`
+  }
+  if (stored.Primary !== primary) return undefined
+  // A restored primary raises its version above this one when it sees the request (record-operations.ts).
+  const isOlder = received.Epoch === stored.Epoch && received.Version < stored.Version
+  return isOlder ? `its record has version ${received.Version}, and this datacenter has ${stored.Version}` : undefined
+}
+
+/** Returns the received record, plus the evictions of the stored record that it lacks. */
+export function replicaOf(stored: FederationTrust | undefined, received: FederationTrust, own: string): Replica {
+  const isEnded = (id: string) => received.Members?.some(({ ID, Status }) => ID === id && Status !== 'active')
+  const forgotten = (stored?.Members ?? []).filter(
+    ({ ID, Status, Datacenter }) =>
+      Status === 'evicted' && !isEnded(ID) && Datacenter !== own && Datacenter !== received.Primary,
+  )
+  if (forgotten.length === 0) return { trust: received, lostEvictions: [] }
+  const isInvitedAgain = ({ Datacenter, ID, EndedAt }: FederationMember) => {
+    const member = activeMember(received, Datacenter)
+    return member?.JoinedBy === 'invitation' && member.ID !== ID && Date.parse(member.JoinedAt) > Date.parse(EndedAt)
+  }
+  const lost = forgotten.filter((each) => !isInvitedAgain(each) && !isFormerMember(received, each.Datacenter))
+  const names = new Set(lost.map(({ Datacenter }) => Datacenter))
+  const others = (received.Members ?? []).filter(
+    ({ Datacenter, Status }) => Status !== 'active' || !names.has(Datacenter),
+  )
+  return { trust: { ...received, Members: [...others, ...forgotten] }, lostEvictions: [...names] }
+}

@@ -1,0 +1,60 @@
+/**
+ * Replicates the trust record from the primary. Runs on the leader of a secondary.
+ */
+import { TrustRecordRequest } from '#codec'
+import type { PrimaryIdentity } from '../replication/primary-identity.ts'
+import { membershipError } from './errors.ts'
+import { reconcile } from './reconcile.ts'
+import { RECORD_WAIT_MS } from './record-operations.ts'
+import { refusalOf, replicaOf } from './replica.ts'
+import type { TrustCore } from './trust-core.ts'
+
+/** Time for the round trip, in addition to the time for which the primary holds the request. */
+const ROUND_TRIP_MS = 10_000
+
+/**
+ * @param onReplicated - receives the evictions that the primary has forgotten
+ * @returns a function that retries immediately after a failure
+ */
+export function replicateTrust(
+  core: TrustCore,
+  identity: Pick<PrimaryIdentity, 'confirm'>,
+  signal: AbortSignal,
+  onReplicated: (lostEvictions: readonly string[]) => void,
+): () => void {
+  const { state } = core.dependencies
+  let digest = ''
+  let request = new AbortController()
+  const round = async () => {
+    // Consul logs every unknown RPC as an error.
+    if (!core.primarySupportsTrust) return
+    const { primary } = core
+    const { Primary = '', Epoch = 0, Version = 0 } = core.record() ?? {}
+    request = new AbortController()
+    const options = { signal: AbortSignal.any([signal, request.signal]), timeoutMs: RECORD_WAIT_MS + ROUND_TRIP_MS }
+    const args = TrustRecordRequest.of({ Digest: digest, Primary, Epoch, Version })
+    const { Trust, Digest } = await core.callPrimary(core.recordOperation, args, options)
+    if (Trust !== null && Digest !== digest) {
+      await identity.confirm(core.endpoints, options.signal)
+      const { value } = await state.write((tx) => {
+        options.signal.throwIfAborted()
+        const stored = tx.federationTrust()
+        const reason = refusalOf(stored, Trust, primary)
+        if (reason !== undefined) throw membershipError('TRUST_RECORD_REFUSED', { datacenter: primary, reason })
+        const replica = replicaOf(stored, { ...Trust, CreateIndex: 0, ModifyIndex: 0 }, core.datacenter)
+        tx.putFederationTrust(replica.trust)
+        return replica.lostEvictions
+      })
+      digest = Digest
+      onReplicated(value)
+    }
+    wake()
+  }
+  const wake = reconcile('replicate the list of members from the primary', signal, round, core.dependencies)
+  const forgetRestores = state.onRestored(() => {
+    digest = ''
+    request.abort(new Error('a snapshot was restored'))
+  })
+  signal.addEventListener('abort', forgetRestores, { once: true })
+  return wake
+}
