@@ -94,6 +94,13 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.store.replaced': counter("Times that the store's whole contents were replaced, as in a snapshot restore."),
     'hanse.store.stale_ms': gauge('How long this server took to catch up with etcd the last time, in milliseconds.'),
     'hanse.snapshot.restored': counter('Snapshots restored through this server.'),
+    'hanse.backup.age': gauge(
+      "Seconds since the newest scheduled backup, or since the server's start if none is known.",
+      'destination',
+    ),
+    'hanse.backup.failed': counter('Failed attempts to write, verify or prune scheduled backups.', 'destination'),
+    'hanse.backup.late': gauge('1 while the scheduled backups are late, otherwise 0.', 'destination'),
+    'hanse.audit.suppressed': counter('Reads and failed requests that the rate limit kept out of the audit log.'),
   },
   'Catalog size': {
     'consul.state.nodes': gauge('Nodes in the catalog.', 'datacenter'),

@@ -314,9 +314,17 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Prints the contents of a snapshot file as JSON lines',
     load: () => import('./snapshot/decode.ts'),
   },
+  'snapshot decrypt': {
+    summary: 'Decrypts a scheduled backup into a snapshot file',
+    load: () => import('./snapshot/decrypt.ts'),
+  },
   'snapshot inspect': {
     summary: 'Summarizes the contents of a snapshot file',
     load: () => import('./snapshot/inspect.ts'),
+  },
+  'snapshot keygen': {
+    summary: 'Creates the key pair for scheduled backups',
+    load: () => import('./snapshot/keygen.ts'),
   },
   'snapshot restore': {
     summary: 'Restores a snapshot, replacing all state of the datacenter',

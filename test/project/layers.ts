@@ -18,6 +18,7 @@ export const LAYERS = [
   'watch',
   'checks',
   'snapshot',
+  'backup',
   'gossip',
   'store',
   'state',

@@ -4,6 +4,7 @@
  */
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'
+import { buildAuditLog, buildBackup } from './build-backup.ts'
 import { buildCaConfig, buildClusterId } from './build-ca.ts'
 import {
   buildAddresses,
@@ -130,6 +131,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       afterMs: reader.durationMs('log_rotate_duration'),
       maxFiles: reader.number('log_rotate_max_files'),
     },
+    auditLog: buildAuditLog(reader),
+    backup: buildBackup(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
     telemetry: {

@@ -9,6 +9,7 @@ import { DEFAULT_OUTPUT_BYTES } from '#checks'
 import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
 import { SERVER_PORT_LIMITS } from '#net'
 import { ACL_KEYS } from './keys-acl.ts'
+import { BACKUP_KEYS } from './keys-backup.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import { IGNORED_CONSUL_KEYS } from './keys-known.ts'
 import { ADDRESS_KEYS, DNS_KEYS, GOSSIP_KEYS, HTTP_KEYS, TLS_KEYS } from './keys-network.ts'
@@ -249,6 +250,7 @@ export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
   DNS: DNS_KEYS,
   'HTTP API and web interface': HTTP_KEYS,
   Store: STORE_KEYS,
+  'Backups and audit log': BACKUP_KEYS,
   'Access control': ACL_KEYS,
   'Log and metrics': LOG_KEYS,
   'Limits and timing': LIMIT_KEYS,

@@ -1,6 +1,7 @@
 /**
  * Types of the runtime configuration: frozen, with defaults applied and with units in the field names.
  */
+import type { BackupSettings } from '#backup'
 import type { LogLevel } from '#base'
 import type { CAConfiguration, ConfigEntry } from '#codec'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from './definitions.ts'
@@ -191,6 +192,12 @@ export interface AutopilotSettings {
   readonly serverStabilizationTimeMs: number
 }
 
+/** The audit log's file, or `-` for standard output. */
+export interface AuditLogConfig {
+  readonly file: string
+  readonly rotation: LogRotation
+}
+
 /** Log rotation thresholds and retention. */
 export interface LogRotation {
   /** The file size at which the log is rotated. 0 means no size limit. */
@@ -285,6 +292,10 @@ export interface RuntimeConfig {
   readonly logJson: boolean
   readonly logFile: string
   readonly logRotation: LogRotation
+  /** Undefined if the audit log is off. */
+  readonly auditLog: AuditLogConfig | undefined
+  /** Undefined if scheduled backups are off. */
+  readonly backup: BackupSettings | undefined
   readonly pidFile: string
   /** Whether a change to a configuration file triggers a reload. */
   readonly autoReload: boolean

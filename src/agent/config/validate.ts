@@ -8,6 +8,7 @@
 import { isIP } from 'node:net'
 import { isCidr, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
+import { validateBackup } from './build-backup.ts'
 import { cloudProviderOf } from './build-network.ts'
 import { validateStore } from './build-store.ts'
 import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTls } from './build-tls.ts'
@@ -37,6 +38,7 @@ export function validateConfig(rules: ValidationContext): void {
   validateStore(rules.reader, rules.config.dev, rules.reader.number('bootstrap_expect'), (setting, reason) =>
     invalid(rules, setting, reason),
   )
+  validateBackup(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateFederation(rules)
   validateAccess(rules)
   validateTls(rules.config, rules.reader, {

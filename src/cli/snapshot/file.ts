@@ -1,10 +1,14 @@
 /**
- * Reads a snapshot file completely and verifies its integrity.
+ * Reads and writes snapshot files, and verifies their integrity.
  */
 import { createReadStream } from 'node:fs'
+import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { codeOf, messageOf } from '#base'
 import { type ArchiveMeta, checkArchive, readArchive, type SnapshotMeta, type SnapshotRecord } from '#snapshot'
 import { cliError } from '../errors.ts'
+
+const OWNER_ONLY = 0o600
 
 type OnRecords = (records: readonly SnapshotRecord[]) => Promise<void> | void
 
@@ -35,5 +39,46 @@ async function withFileErrors<T>(path: string, reading: Promise<T>): Promise<T> 
   } catch (error) {
     if (!/^E[A-Z]+$/.test(codeOf(error) ?? '')) throw error
     throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+  }
+}
+
+/**
+ * Writes a temporary file, verifies it by reading it back from disk, and then renames it to `path`.
+ *
+ * @throws FILE_UNWRITABLE, and the errors of `body` and of the verification
+ */
+export async function writeVerifiedSnapshot(path: string, body: AsyncIterable<Uint8Array>): Promise<void> {
+  const draft = `${path}.unverified`
+  try {
+    await rm(draft, { force: true })
+    await writeSynced(await open(draft, 'wx', OWNER_ONLY), body)
+    await checkArchive(createReadStream(draft))
+    await rename(draft, path)
+    await syncDirectory(dirname(path))
+  } catch (error) {
+    await rm(draft, { force: true }).catch(() => {})
+    const code = error instanceof Error && 'code' in error ? String(error.code) : ''
+    if (/^E[A-Z]+$/.test(code) && code !== 'ECONNRESET') {
+      throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    }
+    throw error
+  }
+}
+
+async function writeSynced(file: FileHandle, body: AsyncIterable<Uint8Array>): Promise<void> {
+  try {
+    for await (const chunk of body) await file.writeFile(chunk)
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r')
+  try {
+    await directory.sync()
+  } finally {
+    await directory.close()
   }
 }

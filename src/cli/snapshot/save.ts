@@ -3,18 +3,15 @@
  *
  * The file contains every ACL token and the CA private key, so only its owner may read it.
  */
-import { createReadStream } from 'node:fs'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
-import { dirname, join, parse } from 'node:path'
+import { join, parse } from 'node:path'
 import { messageOf } from '#base'
 import { AGENT_SELF } from '#client'
-import { checkArchive } from '#snapshot'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { writeVerifiedSnapshot } from './file.ts'
 
-const OWNER_ONLY = 0o600
 const FILE_NAME_PARTS = ['version', 'dc', 'node', 'status'] as const
 const ERROR_PREFIX = 'Error saving snapshot'
 
@@ -40,7 +37,10 @@ export const command: Command = {
       const [name = ''] = context.args
       const path = parts === undefined ? name : await fileNameWithAgentInfo(agent, name, parts)
       const { index, body } = await agent.open(ERROR_PREFIX, '/v1/snapshot')
-      await saveChecked(path, body)
+      await writeVerifiedSnapshot(path, body).catch((error: unknown) => {
+        if (cliError.is(error, 'FILE_UNWRITABLE')) throw error
+        throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason: messageOf(error), hint: '' }, error)
+      })
       context.print(`Saved and verified snapshot to index ${index}`)
       return 0
     })
@@ -66,42 +66,4 @@ async function fileNameWithAgentInfo(agent: AgentApi, name: string, parts: strin
   })
   const { dir, name: stem, ext } = parse(name)
   return join(dir, `${[stem, ...added].join('-')}${ext}`)
-}
-
-/** Writes a temporary file, verifies it by reading it back from disk, and then renames it to `path`. */
-async function saveChecked(path: string, body: AsyncIterable<Buffer>): Promise<void> {
-  const draft = `${path}.unverified`
-  try {
-    await rm(draft, { force: true })
-    await writeSynced(await open(draft, 'wx', OWNER_ONLY), body)
-    await checkArchive(createReadStream(draft))
-    await rename(draft, path)
-    await syncDirectory(dirname(path))
-  } catch (error) {
-    await rm(draft, { force: true }).catch(() => {})
-    const code = error instanceof Error && 'code' in error ? String(error.code) : ''
-    // Report file system errors as file errors, and all others as a failed snapshot request.
-    if (/^E[A-Z]+$/.test(code) && code !== 'ECONNRESET') {
-      throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
-    }
-    throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason: messageOf(error), hint: '' }, error)
-  }
-}
-
-async function writeSynced(file: FileHandle, body: AsyncIterable<Buffer>): Promise<void> {
-  try {
-    for await (const chunk of body) await file.writeFile(chunk)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
 }

@@ -71,6 +71,15 @@ export class Snapshots {
     const remote = this.#remoteRequest(options, SNAPSHOT_OP.save)
     if (remote !== undefined) return requestRemoteSnapshot(this.#dependencies.router, remote, options.signal)
     await this.#authorize(options)
+    return this.saveForBackup()
+  }
+
+  /**
+   * Saves this datacenter's state without an ACL check, for the server's scheduled backups.
+   *
+   * @throws HanseError SNAPSHOT_BUSY, SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE
+   */
+  async saveForBackup(): Promise<SavedSnapshot> {
     const run = await this.#begin()
     try {
       const { state, clock, datacenter, log } = this.#dependencies

@@ -1,0 +1,39 @@
+/**
+ * Stores backups in a directory, which several servers may share.
+ */
+import { createReadStream } from 'node:fs'
+import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Destination } from './destination.ts'
+
+const OWNER_ONLY_FILE = 0o600
+const OWNER_ONLY_DIRECTORY = 0o700
+
+/** @param writer - the node ID. Each server has one temporary file, so a crash leaves at most that file behind. */
+export function directoryDestination(directory: string, writer: string): Destination {
+  return {
+    kind: 'directory',
+    location: directory,
+    async list(prefix) {
+      await mkdir(directory, { recursive: true, mode: OWNER_ONLY_DIRECTORY })
+      return (await readdir(directory)).filter((name) => name.startsWith(prefix))
+    },
+    async write(name, content, signal) {
+      const partial = join(directory, `.partial-${writer}`)
+      try {
+        await rm(partial, { force: true })
+        await writeFile(partial, content, { flag: 'wx', mode: OWNER_ONLY_FILE, flush: true, signal })
+        await rename(partial, join(directory, name))
+      } catch (error) {
+        await rm(partial, { force: true }).catch(() => {})
+        throw error
+      }
+      const handle = await open(directory, 'r')
+      await handle.sync().finally(() => handle.close())
+    },
+    async *read(name, signal) {
+      yield* createReadStream(join(directory, name), { signal })
+    },
+    delete: (name) => rm(join(directory, name), { force: true }),
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * Scheduled backups in real directories, with a fake clock: schedule, retention, verification and late backups.
+ */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { createReadStream, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { Metrics, silentLogger, systemRandom, type Timer } from '#base'
+import { encodeRecords, metaOf, readArchive, writeArchive } from '#snapshot'
+import type { Destination } from './destination.ts'
+import { directoryDestination } from './directory.ts'
+import { decryptBackup, generateBackupKey, isBackupRecipient } from './encryption.ts'
+import { BackupSchedule } from './schedule.ts'
+
+const HOUR_MS = 3_600_000
+const START_MS = Date.parse('2026-01-31T08:00:00Z')
+const key = await generateBackupKey()
+
+function archive() {
+  const bytes = encodeRecords([{ key: 'kv/a', value: Buffer.from('precious') }])
+  const meta = metaOf({ Index: 7, Size: bytes.length, Schema: 2, Datacenter: 'dc1', Records: 1 }, START_MS)
+  const chunks = async function* () {
+    yield bytes
+  }
+  return writeArchive(meta, { chunks, sum: createHash('sha256').update(bytes).digest('hex') }, START_MS, () => {})
+}
+
+function folder(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-backup-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
+}
+
+/** Starts a server's schedule. `idle()` resolves when it sleeps, and `wake()` ends that sleep at the planned time. */
+function server(
+  t: TestContext,
+  destination: Destination,
+  { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS } = {},
+) {
+  let asleep = Promise.withResolvers<{ delayMs: number; task: () => void }>()
+  const never: Timer = { cancel() {} }
+  const clock = {
+    wallMs: () => wallMs,
+    nowMs: () => wallMs,
+    every: () => never,
+    after(delayMs: number, task: () => void) {
+      asleep.resolve({ delayMs, task })
+      return never
+    },
+  }
+  const schedule = new BackupSchedule(
+    { recipients: [key.recipient], intervalMs: HOUR_MS, retain: 2, directory: undefined, s3: undefined },
+    {
+      datacenter: 'dc1',
+      nodeId: 'n',
+      dataId: () => data,
+      snapshot: async () => archive(),
+      isLeader: () => leader,
+      clock,
+      random: systemRandom,
+      log: silentLogger,
+      metrics: new Metrics(),
+    },
+    [destination],
+  )
+  schedule.start()
+  t.after(() => schedule.stop())
+  const idle = async () => (await asleep.promise).delayMs
+  const wake = async () => {
+    const { delayMs, task } = await asleep.promise
+    asleep = Promise.withResolvers()
+    wallMs += delayMs
+    task()
+    return idle()
+  }
+  return { schedule, idle, wake }
+}
+
+test('writes one private, encrypted backup per interval, and deletes only its own oldest ones', async (t) => {
+  const directory = folder(t)
+  const foreign = [
+    'dc1-aaaaaaaa-20990101T000000Z.snap.age',
+    'dc1-aaaaaaaa-notes.txt',
+    'dc1-bbbbbbbb-20200101T000000Z.snap.age',
+  ]
+  for (const name of foreign) writeFileSync(join(directory, name), '')
+  const { idle, wake, schedule } = server(t, directoryDestination(directory, 'n'))
+  assert.equal(await idle(), HOUR_MS)
+  await wake()
+  await wake()
+  const own = ['dc1-aaaaaaaa-20260131T090000Z.snap.age', 'dc1-aaaaaaaa-20260131T100000Z.snap.age']
+  assert.deepEqual(readdirSync(directory).sort(), [...own, ...foreign])
+  assert.deepEqual(schedule.problems(), [])
+  const path = join(directory, own[0] ?? '')
+  assert.equal(statSync(path).mode & 0o777, 0o600)
+  const meta = await readArchive(decryptBackup(createReadStream(path), key.identity), { onState: () => {} })
+  assert.equal(meta.Index, 7)
+  const other = await generateBackupKey()
+  await assert.rejects(buffer(decryptBackup(createReadStream(path), other.identity)), /no identity matched/)
+})
+
+test('a restart keeps the schedule, and a follower writes only if the leader has not', async (t) => {
+  const directory = folder(t)
+  const follower = server(t, directoryDestination(directory, 'f'), { leader: false })
+  await follower.idle()
+  assert.deepEqual(readdirSync(directory), [])
+  await server(t, directoryDestination(directory, 'n')).idle()
+  await follower.wake()
+  const restarted = server(t, directoryDestination(directory, 'n'), { wallMs: START_MS + HOUR_MS / 4 })
+  assert.equal(await restarted.idle(), HOUR_MS * 0.75)
+  assert.equal(readdirSync(directory).length, 1)
+  await follower.wake()
+  await follower.wake()
+  assert.equal(readdirSync(directory).length, 2)
+})
+
+test('a backup that does not read back is deleted and replaces no good one, and the backups become late', async (t) => {
+  const directory = folder(t)
+  const real = directoryDestination(directory, 'n')
+  let isFaulty = false
+  const read: Destination['read'] = async function* (name, signal) {
+    for await (const chunk of real.read(name, signal)) yield isFaulty ? chunk.subarray(0, -1) : chunk
+  }
+  const { idle, wake, schedule } = server(t, { ...real, read })
+  await idle()
+  isFaulty = true
+  assert.equal(await wake(), 60_000)
+  assert.deepEqual(schedule.problems(), [])
+  for (let minute = 0; minute <= 60; minute++) await wake()
+  assert.deepEqual(readdirSync(directory), ['dc1-aaaaaaaa-20260131T080000Z.snap.age'])
+  assert.match(schedule.problems()[0]?.Message ?? '', /newest is from 2026-01-31T08:00.*failed verification/)
+  isFaulty = false
+  await wake()
+  assert.deepEqual(schedule.problems(), [])
+})
+
+test('a destination that has never worked is a problem at once', async (t) => {
+  const file = join(folder(t), 'file')
+  writeFileSync(file, '')
+  const { idle, schedule } = server(t, directoryDestination(join(file, 'backups'), 'n'))
+  await idle()
+  assert.match(schedule.problems()[0]?.Message ?? '', /none is known \(ENOTDIR/)
+})
+
+test('a public key with any changed or missing character is rejected, and so is a private key', () => {
+  assert.ok(isBackupRecipient(key.recipient))
+  assert.ok(!isBackupRecipient(key.identity))
+  for (let at = 0; at < key.recipient.length; at++) {
+    const [before, after] = [key.recipient.slice(0, at), key.recipient.slice(at + 1)]
+    assert.ok(!isBackupRecipient(`${before}${key.recipient[at] === 'q' ? 'p' : 'q'}${after}`))
+    assert.ok(!isBackupRecipient(`${before}${after}`))
+  }
+})
+
+test('errors about a key file quote no key', async () => {
+  const failure = (backup: string, keys: string) =>
+    buffer(decryptBackup(ReadableStream.from([Buffer.from(backup)]), keys)).then(String, String)
+  assert.match(await failure('x', key.identity.slice(0, -1)), /private key in the key file is damaged$/)
+  assert.match(await failure(`${key.identity}\n`, key.identity), /not in the age format$/)
+  assert.match(await failure('x', key.recipient), /has no private key$/)
+})

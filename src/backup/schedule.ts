@@ -1,0 +1,197 @@
+/**
+ * Takes backups on a schedule, and reports when they are late.
+ *
+ * The destination is the only record of past backups. Every server writes a backup when the destination has no recent
+ * one, the leader first. Servers that share a destination therefore write one backup per interval between them, and
+ * servers with a disk of their own each keep a complete series. A restart does not reset the schedule.
+ */
+import type { Readable } from 'node:stream'
+import { type Clock, type Logger, type Metrics, messageOf, type Random, sleep } from '#base'
+import type { Destination } from './destination.ts'
+import { directoryDestination } from './directory.ts'
+import { type S3Settings, s3Destination } from './s3.ts'
+import { BackupSeries } from './series.ts'
+
+/** Maximum time for one attempt: listing, writing, verifying and pruning. */
+const ATTEMPT_TIMEOUT_MS = 3_600_000
+const MAX_RETRY_MS = 60_000
+/** A follower gives the leader between one and two times this long, or this share of the interval, to go first. */
+const MAX_FOLLOWER_DELAY_MS = 120_000
+const FOLLOWER_DELAY_SHARE = 0.2
+/** A backup is late once the newest one is this many intervals old. */
+const LATE_AFTER_INTERVALS = 2
+/** A backup that is dated further ahead comes from a wrong clock, and must not postpone the next backup. */
+const MAX_CLOCK_SKEW_MS = 60_000
+const MEASURE_INTERVAL_MS = 10_000
+
+/** The `backup` section of the configuration. */
+export interface BackupSettings {
+  /** The age public keys that can decrypt the backups. */
+  readonly recipients: readonly string[]
+  readonly intervalMs: number
+  readonly retain: number
+  readonly directory: string | undefined
+  readonly s3: S3Settings | undefined
+}
+
+export interface BackupDependencies {
+  readonly datacenter: string
+  readonly nodeId: string
+  /** Returns the ID of the datacenter's data, or undefined before the data exists. */
+  readonly dataId: () => string | undefined
+  /** Returns a snapshot archive that includes every acknowledged write. */
+  readonly snapshot: () => Promise<Readable>
+  readonly isLeader: () => boolean
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Logger
+  readonly metrics: Metrics
+}
+
+/** A destination whose backups are late or failing, in the form of `hanse federation status`. */
+export interface BackupProblem {
+  readonly Code: 'BACKUP_LATE'
+  readonly Message: string
+  readonly Hint: string
+}
+
+interface Progress {
+  readonly destination: Destination
+  /** The time of the newest backup; undefined if none is known. */
+  newestWallMs: number | undefined
+  /** Why the last attempt failed; empty if it succeeded. */
+  failure: string
+}
+
+/** Keeps each configured destination supplied with backups. */
+export class BackupSchedule {
+  readonly #settings: BackupSettings
+  readonly #dependencies: BackupDependencies
+  readonly #progress: readonly Progress[]
+  readonly #stopped = new AbortController()
+  readonly #startedWallMs: number
+  #running: Promise<unknown> = Promise.resolve()
+
+  /** @param destinations - replaces the destinations in `settings` */
+  constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly Destination[]) {
+    const { directory, s3 } = settings
+    const configured = [
+      ...(directory === undefined ? [] : [directoryDestination(directory, dependencies.nodeId)]),
+      ...(s3 === undefined ? [] : [s3Destination(s3)]),
+    ]
+    this.#settings = settings
+    this.#dependencies = dependencies
+    this.#progress = (destinations ?? configured).map((destination) => ({
+      destination,
+      newestWallMs: undefined,
+      failure: '',
+    }))
+    this.#startedWallMs = dependencies.clock.wallMs()
+  }
+
+  start(): void {
+    const timer = this.#dependencies.clock.every(MEASURE_INTERVAL_MS, () => this.#measure())
+    this.#stopped.signal.addEventListener('abort', () => timer.cancel())
+    this.#running = Promise.all(this.#progress.map((progress) => this.#run(progress)))
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort()
+    await this.#running
+  }
+
+  /** Returns one problem for each destination whose backups are late. */
+  problems(): readonly BackupProblem[] {
+    return this.#progress
+      .filter((progress) => this.#isLate(progress))
+      .map(({ destination, newestWallMs, failure }) => {
+        const newest =
+          newestWallMs === undefined ? 'none is known' : `the newest is from ${new Date(newestWallMs).toISOString()}`
+        return {
+          Code: 'BACKUP_LATE',
+          Message: `backups to ${destination.location} are late: ${newest}${failure === '' ? '' : ` (${failure})`}`,
+          Hint: 'check the "backup" settings, and the permissions and free space of the destination',
+        }
+      })
+  }
+
+  /** Without any backup, the first failure is enough: the settings have probably never worked. */
+  #isLate(progress: Progress): boolean {
+    if (progress.newestWallMs === undefined && progress.failure !== '') return true
+    return this.#ageMs(progress) > LATE_AFTER_INTERVALS * this.#settings.intervalMs
+  }
+
+  #ageMs({ newestWallMs }: Progress): number {
+    return Math.max(0, this.#dependencies.clock.wallMs() - (newestWallMs ?? this.#startedWallMs))
+  }
+
+  #measure(): void {
+    const { metrics } = this.#dependencies
+    for (const progress of this.#progress) {
+      const destination = progress.destination.kind
+      metrics.gauge('hanse.backup.age', Math.round(this.#ageMs(progress) / 1000), { destination })
+      metrics.gauge('hanse.backup.late', this.#isLate(progress) ? 1 : 0, { destination })
+    }
+  }
+
+  async #run(progress: Progress): Promise<void> {
+    const { clock, log, metrics } = this.#dependencies
+    const { signal } = this.#stopped
+    const { kind: destination, location } = progress.destination
+    const retryMs = Math.min(MAX_RETRY_MS, this.#settings.intervalMs)
+    let hasYielded = false
+    while (!signal.aborted) {
+      let waitMs = retryMs
+      try {
+        const next = await this.#attempt(progress, hasYielded)
+        hasYielded = next.yields
+        waitMs = next.waitMs
+        if (!next.yields) progress.failure = ''
+      } catch (error) {
+        if (signal.aborted) return
+        progress.failure = describeFailure(error)
+        metrics.count('hanse.backup.failed', 1, { destination })
+        log.error('backup failed', { destination: location, error: progress.failure })
+      }
+      this.#measure()
+      await sleep(clock, waitMs, signal).catch(() => {})
+    }
+  }
+
+  /** Writes a backup if one is due. `yields` in the result means that the server is waiting for the leader's backup. */
+  async #attempt(progress: Progress, hasYielded: boolean): Promise<{ waitMs: number; yields: boolean }> {
+    const { datacenter, dataId, snapshot, isLeader, clock, random, log } = this.#dependencies
+    const { intervalMs, recipients, retain } = this.#settings
+    const id = dataId()
+    if (id === undefined) return { waitMs: 1000, yields: false }
+    const signal = AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)])
+    const series = new BackupSeries(progress.destination, datacenter, id)
+    const backups = await series.list(signal)
+    const newest = backups.find(({ wallMs }) => wallMs <= clock.wallMs() + MAX_CLOCK_SKEW_MS)
+    progress.newestWallMs = newest?.wallMs
+    const dueInMs = newest === undefined ? 0 : newest.wallMs + intervalMs - clock.wallMs()
+    if (dueInMs > 0) return { waitMs: dueInMs, yields: false }
+    if (!isLeader() && !hasYielded) {
+      const delayMs = Math.min(MAX_FOLLOWER_DELAY_MS, intervalMs * FOLLOWER_DELAY_SHARE)
+      return { waitMs: delayMs * (1 + random.float()), yields: true }
+    }
+    const archive = await snapshot()
+    try {
+      // A restore may have replaced the data, which then belongs to another series.
+      if (dataId() !== id) return { waitMs: 0, yields: false }
+      const backup = await series.add(archive, recipients, clock.wallMs(), signal)
+      progress.newestWallMs = backup.wallMs
+      log.info('backup written and verified', { destination: progress.destination.location, name: backup.name })
+      await series.prune(backup, retain, signal)
+      return { waitMs: backup.wallMs + intervalMs - clock.wallMs(), yields: false }
+    } finally {
+      archive.destroy()
+    }
+  }
+}
+
+/** Includes the cause, because `fetch` reports every network error as "fetch failed". */
+function describeFailure(error: unknown): string {
+  const cause = error instanceof TypeError && error.cause !== undefined ? `: ${messageOf(error.cause)}` : ''
+  return `${messageOf(error)}${cause}`
+}

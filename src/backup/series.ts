@@ -1,0 +1,73 @@
+/**
+ * One datacenter's backups in one destination: their names, how one is written and verified, and retention.
+ *
+ * A name has the form `dc1-1a2b3c4d-20260131T081500Z.snap.age`. The middle part identifies the datacenter's data. A
+ * server that has lost its data therefore starts a new series, and its retention cannot delete the backups that are
+ * needed to restore it.
+ */
+import type { Readable } from 'node:stream'
+import { messageOf } from '#base'
+import { readArchive } from '#snapshot'
+import type { Destination } from './destination.ts'
+import { decryptBackup, encryptBackup, generateBackupKey } from './encryption.ts'
+import { backupError } from './errors.ts'
+
+const DATA_ID_CHARACTERS = 8
+const SUFFIX = '.snap.age'
+const STAMP = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.snap\.age$/
+const CLEANUP_TIMEOUT_MS = 5000
+
+/** A stored backup, and the time in its name. */
+export interface Backup {
+  readonly name: string
+  readonly wallMs: number
+}
+
+/** The backups of one data set in one destination. */
+export class BackupSeries {
+  readonly #destination: Destination
+  readonly #prefix: string
+
+  /** @param dataId - identifies the data, and is preserved by a restore */
+  constructor(destination: Destination, datacenter: string, dataId: string) {
+    this.#destination = destination
+    this.#prefix = `${datacenter}-${dataId.slice(0, DATA_ID_CHARACTERS)}-`
+  }
+
+  /** Lists the backups, newest first. Files with other names are ignored. */
+  async list(signal: AbortSignal): Promise<readonly Backup[]> {
+    const names = await this.#destination.list(this.#prefix, signal)
+    const backups = names.flatMap((name) => {
+      const stamp = name.slice(this.#prefix.length)
+      const wallMs = STAMP.test(stamp) ? Date.parse(stamp.replace(STAMP, '$1-$2-$3T$4:$5:$6Z')) : Number.NaN
+      return Number.isNaN(wallMs) ? [] : [{ name, wallMs }]
+    })
+    return backups.sort((a, b) => b.wallMs - a.wallMs)
+  }
+
+  /**
+   * Encrypts and stores a snapshot, then reads it back, decrypts it and checks the archive. The server has no
+   * recipient's private key, so it adds a recipient whose private key exists only during this call.
+   *
+   * @throws BACKUP_NOT_VERIFIED after deleting the backup, and the destination's errors
+   */
+  async add(archive: Readable, recipients: readonly string[], wallMs: number, signal: AbortSignal): Promise<Backup> {
+    const name = `${this.#prefix}${new Date(wallMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')}${SUFFIX}`
+    const verifier = await generateBackupKey()
+    await this.#destination.write(name, encryptBackup(archive, [...recipients, verifier.recipient]), signal)
+    try {
+      await readArchive(decryptBackup(this.#destination.read(name, signal), verifier.identity), { onState: () => {} })
+    } catch (error) {
+      await this.#destination.delete(name, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {})
+      throw backupError('BACKUP_NOT_VERIFIED', { name, reason: messageOf(error) }, error)
+    }
+    return { name, wallMs }
+  }
+
+  /** Deletes the oldest backups up to `latest`, so that `retain` of them remain. */
+  async prune(latest: Backup, retain: number, signal: AbortSignal): Promise<void> {
+    // A file from the future must not push out the real backups.
+    const past = (await this.list(signal)).filter(({ wallMs }) => wallMs <= latest.wallMs)
+    for (const { name } of past.slice(retain)) await this.#destination.delete(name, signal)
+  }
+}

@@ -1,0 +1,32 @@
+/**
+ * `hanse snapshot keygen`: creates the key pair for scheduled backups.
+ */
+import { writeFile } from 'node:fs/promises'
+import { generateBackupKey } from '#backup'
+import { codeOf, messageOf } from '#base'
+import type { Command } from '../command.ts'
+import { cliError } from '../errors.ts'
+
+const OWNER_ONLY = 0o600
+
+export const command: Command = {
+  name: 'snapshot keygen',
+  usage: 'KEY-FILE',
+  help: [
+    'Creates a key pair for scheduled backups. Writes the private key to a new file, and prints the public key for the',
+    'setting "backup.recipients". Keep the file away from the servers: without it, no backup can be decrypted.',
+  ].join('\n'),
+  args: [1, 1],
+  flags: {},
+  async run(context) {
+    const [path = ''] = context.args
+    const { identity, recipient } = await generateBackupKey()
+    const options = { flag: 'wx', mode: OWNER_ONLY, flush: true }
+    await writeFile(path, `# public key: ${recipient}\n${identity}\n`, options).catch((error: unknown) => {
+      const reason = codeOf(error) === 'EEXIST' ? 'it exists, and may be the key of earlier backups' : messageOf(error)
+      throw cliError('FILE_UNWRITABLE', { path, reason }, error)
+    })
+    context.print(recipient)
+    return 0
+  },
+}
