@@ -129,7 +129,7 @@ function timeText(time: string): string {
   return time.replace('T', ' ').replace(/Z$/, ' +0000 UTC')
 }
 
-type Token = Omit<ACLToken, 'ExpirationTTL'>
+type Token = Omit<ACLToken, 'ExpirationTTL' | 'Verifier'>
 
 export function tokenLines(token: Token, flags: Flags): string[] {
   return [
