@@ -4,10 +4,12 @@
  */
 import { metricsDump } from '#api'
 import { type Clock, collectWhenIdle, type LogSink, Metrics, ownHeap, type Random } from '#base'
+import { withLivePrimary } from '#endpoints'
 import { type Engine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import { ComponentStack } from './component-stack.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
+import { EffectivePrimary } from './core/effective-primary.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import { type ServerCore, startServerCore } from './core/server-core.ts'
 import { startGrpcServices } from './grpc-services.ts'
@@ -97,10 +99,12 @@ async function startComponents(
   const log = logSink.logger('agent')
   const metrics = new Metrics()
   const location = locateStore(configured.store, directory.path, log)
-  const config = { ...configured, store: location.store }
+  const primary = new EffectivePrimary(directory.path, () => settings.config, log)
+  const config = withLivePrimary(primary, { ...configured, store: location.store })
   const shutdown = new Shutdown({ started, clock, log, leaveDrainMs: config.performance.leaveDrainTimeMs })
   const options: CoreOptions = {
     config,
+    primary,
     moveFrom: location.moveFrom,
     nodeId: nodeIdOf(directory.path, config.nodeId, random),
     dataDir: directory.path,

@@ -71,7 +71,6 @@ function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promis
   for (const identity of [next.server, next.https, next.grpc]) if (identity) sharedContextOf(identity)
   const useDefinitions = local.prepareDefinitions(config)
   const useStoreIdentity = core.store.renew()
-  const gateways = config.primaryGateways.map(parseGateway)
   const dnsOptions = dnsSettings(config)
   const tls = next.https && tlsOptions(config, next.https)
   return async () => {
@@ -84,7 +83,7 @@ function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promis
     if (tls) await http.renewTls(tls)
     useStoreIdentity()
     core.tokens.configure(config.acl.tokens)
-    core.federation.usePrimaryGateways(gateways)
+    core.federation.usePrimaryGateways(core.primary.gateways.map(parseGateway))
     logSink.level = config.logLevel
     dns.configure(dnsOptions)
     await watches.replace(config.watches)

@@ -57,7 +57,10 @@ interface File {
 
 export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatacenter' | 'acl'>): Route[] {
   let files: ReadonlyMap<string, File> | undefined
+  let primary = ''
   const serve = (request: ApiRequest): ApiResponse => {
+    if (primary !== endpoints.primaryDatacenter) files = undefined
+    primary = endpoints.primaryDatacenter
     files ??= readFiles({
       datacenter: endpoints.datacenter,
       primaryDatacenter: endpoints.primaryDatacenter,

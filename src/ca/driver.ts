@@ -73,8 +73,8 @@ export interface CADriverDependencies {
   readonly clusterId?: string
   /** False if no secondary datacenter can join. */
   readonly isFederated?: boolean
-  /** A client for the primary's CA; absent in the primary datacenter. */
-  readonly primary?: PrimaryCAClient
+  /** A client for the primary's CA; absent in the primary datacenter. A promotion changes this while the CA runs. */
+  readonly primary?: PrimaryCAClient | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -84,6 +84,7 @@ type Request =
   | { kind: 'sign-leaf' | 'sign-intermediate'; csr: string }
   | { kind: 'configure'; configuration: CAConfiguration }
 type Input = PrimaryInput | SecondaryInput
+const SECONDARY_INPUTS = new Set<Input['kind']>(['follow', 'roots', 'intermediate', 'intermediate-refused'])
 type EffectResult = IssuedCert | string | true
 
 function makeKey({ type, bits }: KeySpec): Promise<KeyObject> {
@@ -124,6 +125,7 @@ function textOf(stored: StoredCA | undefined): string {
 /** This server's CA, as the rest of Hanse uses it. */
 export class CADriver {
   readonly #dependencies: CADriverDependencies
+  readonly #place: CADatacenter
   readonly #waiting = new Map<number, PromiseWithResolvers<EffectResult>>()
   readonly #stop = new AbortController()
   #ca: PrimaryCA | SecondaryCA
@@ -144,10 +146,21 @@ export class CADriver {
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
   constructor(place: CADatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
-    const now = dependencies.clock.wallMs()
-    this.#ca = dependencies.primary
-      ? newSecondaryCA(place, now)
-      : newPrimaryCA(place, now, dependencies.configuration, dependencies.isFederated)
+    this.#place = place
+    this.#ca = this.#newCA()
+  }
+
+  #newCA(): PrimaryCA | SecondaryCA {
+    const { primary, clock, configuration, isFederated } = this.#dependencies
+    const now = clock.wallMs()
+    return primary ? newSecondaryCA(this.#place, now) : newPrimaryCA(this.#place, now, configuration, isFederated)
+  }
+
+  /** Replaces the state machine if this datacenter has become, or is no longer, the primary. */
+  #followRole(): void {
+    if ((this.#dependencies.primary === undefined) === (this.#ca.kind === 'primary')) return
+    this.#ca = this.#newCA()
+    this.#known = { text: NOTHING_STORED, watch: undefined }
   }
 
   /**
@@ -272,6 +285,7 @@ export class CADriver {
   async #commitStep(input: Input | (() => Input) | undefined): Promise<readonly CAEffect[]> {
     const adopted: CAEffect[] = []
     for (let attempt = 0; attempt < MAX_CONFLICT_ATTEMPTS; attempt++) {
+      this.#followRole()
       adopted.push(...this.#adopt())
       const before = this.#ca
       try {
@@ -326,6 +340,8 @@ export class CADriver {
 
   #advance(input: Input): readonly CAEffect[] {
     const context = { nowMs: this.#dependencies.clock.wallMs(), random: this.#dependencies.random }
+    // A secondary's input can still be queued when the datacenter is promoted.
+    if (this.#ca.kind === 'primary' && SECONDARY_INPUTS.has(input.kind)) return []
     // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
     const step =
       this.#ca.kind === 'primary'

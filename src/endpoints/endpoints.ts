@@ -24,6 +24,7 @@ import { type ForwardableOperation, Forwarder } from './forwarder.ts'
 import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './freshness.ts'
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
+import { withLivePrimary } from './live-primary.ts'
 import { LocalReads, resolveRequestPermissions } from './local-reads.ts'
 import type {
   AnyOperation,
@@ -54,7 +55,6 @@ import { TokenResolver } from './token-resolver.ts'
 /** Runs RPC operations, both for components inside this server and for incoming RPC calls. */
 export class Endpoints {
   readonly datacenter: string
-  readonly primaryDatacenter: string
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
   readonly #options: EndpointsOptions
@@ -77,25 +77,29 @@ export class Endpoints {
 
   constructor(options: EndpointsOptions) {
     this.datacenter = options.datacenter
-    this.primaryDatacenter = options.primaryDatacenter
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_VALUE_BYTES
     this.#options = options
     this.acl = options.acl ?? NO_ACLS
     this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
-    this.#site = { datacenter: this.datacenter, primaryDatacenter: this.primaryDatacenter, facts: this.#facts }
+    this.#site = withLivePrimary(options, { datacenter: this.datacenter, facts: this.#facts })
     const waits = options.waits ?? DEFAULT_QUERY_TIMEOUTS
     this.#forwarder = new Forwarder(options.router, waits, options.metrics)
-    this.#primaryVerifier = new PrimaryVerifier({
-      ...options,
-      fetchRoots: (own) => this.#forwarder.fetchRoots(options.primaryDatacenter, own),
-    })
-    this.#tokens = new TokenResolver({
-      ...options,
-      acl: this.acl,
-      fetchFromPrimary: (secret, wasGood) => this.#forwarder.fetchToken(secret, options.primaryDatacenter, wasGood),
-      primaryVerifier: this.#primaryVerifier,
-      isPrimaryReachable: () => this.#forwarder.isReachable(options.primaryDatacenter),
-    })
+    this.#primaryVerifier = new PrimaryVerifier(
+      withLivePrimary(options, {
+        ...options,
+        fetchRoots: (own: boolean) => this.#forwarder.fetchRoots(options.primaryDatacenter, own),
+      }),
+    )
+    this.#tokens = new TokenResolver(
+      withLivePrimary(options, {
+        ...options,
+        acl: this.acl,
+        fetchFromPrimary: (secret: string, wasGood: boolean) =>
+          this.#forwarder.fetchToken(secret, options.primaryDatacenter, wasGood),
+        primaryVerifier: this.#primaryVerifier,
+        isPrimaryReachable: () => this.#forwarder.isReachable(options.primaryDatacenter),
+      }),
+    )
     this.snapshots = new Snapshots({
       ...options,
       log: options.log.named('snapshot'),
@@ -106,10 +110,12 @@ export class Endpoints {
     const served = [...allOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
     this.#services = new Set(served.map(({ name }) => serviceOf(name)))
-    const { datacenter, primaryDatacenter, state, router, ports, clock, random, log } = options
+    const { datacenter, state, router, ports, clock, random, log } = options
     const context: ReadContext = {
       datacenter,
-      primaryDatacenter,
+      get primaryDatacenter() {
+        return options.primaryDatacenter
+      },
       allowsWithoutIntention: allowsWithoutIntention(this.acl),
       wallMs: () => clock.wallMs(),
       distancesFrom: (source) => distancesFrom(state, datacenter, source),
@@ -182,6 +188,11 @@ export class Endpoints {
     )
       return undefined
     return this.#reads.cached(operation, args)
+  }
+
+  /** The effective primary, which a promotion or an invitation changes while the server runs. */
+  get primaryDatacenter(): string {
+    return this.#options.primaryDatacenter
   }
 
   /** All operations that can be called over RPC. */
@@ -477,6 +488,7 @@ export class Endpoints {
     const readToken: CallContext['readToken'] = (args) => this.call(tokenRead, args, options)
     return {
       ...this.#shared,
+      primaryDatacenter: this.primaryDatacenter,
       state,
       permissions,
       currentPermissions,

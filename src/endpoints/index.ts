@@ -2,6 +2,7 @@
  * endpoints/: all RPC operations by method name, and their dispatcher: routing, blocking queries, consistency and the
  * query cache.
  */
+
 export * as acl from './acl/acl.ts'
 export { readInBatches } from './acl/batch-reads.ts'
 export { seedAcls } from './acl/bootstrap.ts'
@@ -46,6 +47,7 @@ export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
 export { expireSessions } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
+export { withLivePrimary } from './live-primary.ts'
 export type { AnyOperation, CallContext, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
 export * as federationState from './operator/federation-state.ts'

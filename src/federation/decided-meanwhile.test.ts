@@ -24,7 +24,7 @@ test('a kept deny intention stays in effect even if a stale list from the primar
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
   await dc1.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER })), tx.putConfigEntry(denial)])
   const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
-  const identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
+  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   const copies = createReplicators(dc2.state, dependencies)
   // The primary gets another cluster's data, and one list response is delayed until after follow-primary.
   let isOther = false

@@ -110,7 +110,7 @@ export class Federation {
       random,
       retryFailed,
     })
-    this.identity = new PrimaryIdentity(options.primaryDatacenter, dependencies)
+    this.identity = new PrimaryIdentity(options, dependencies)
     this.trust = new TrustCore(
       { ...options, primary: () => this.#options.primaryDatacenter },
       {
@@ -121,7 +121,7 @@ export class Federation {
         log: dependencies.log.named('trust'),
       },
     )
-    this.#replicators = new Replicators(options.primaryDatacenter, {
+    this.#replicators = new Replicators(options, {
       ...dependencies,
       identity: this.identity,
       ...link,
@@ -217,7 +217,7 @@ export class Federation {
    * @param token - returns the current replication token
    */
   authority(token: () => string): PrimaryCAClient {
-    return createPrimaryCaClient(() => this.#connected, this.#options.primaryDatacenter, token, this.identity)
+    return createPrimaryCaClient(() => this.#connected, token, this.identity)
   }
 
   /** Starts the tasks that run on every server; lead() starts the leader tasks. */
@@ -235,13 +235,24 @@ export class Federation {
     this.#stops.push(() => this.#probe.stop())
     if (wan) this.#stops.push(wan.on((event) => this.#onGossip(event)))
     this.#stops.push(link.reachability.onChange((datacenter, reachable) => this.#onReachable(datacenter, reachable)))
-    if (this.#primary || !wan) return
+    if (!wan) return
     this.#startWanJoin(wan)
-    const learning = this.#dependencies.clock.every(
-      STATUS_POLL_INTERVAL_MS,
-      () => void this.#replicators.fetchLeaderStatus(endpoints),
-    )
+    this.#stops.push(() => this.#wanJoin?.stop())
+    const learning = this.#dependencies.clock.every(STATUS_POLL_INTERVAL_MS, () => {
+      if (!this.#primary) void this.#replicators.fetchLeaderStatus(endpoints)
+    })
     this.#stops.push(() => learning.cancel())
+  }
+
+  /** Drops what this server knows of the previous primary. The leader tasks must be restarted separately. */
+  followNewPrimary(): void {
+    const { wan, link, state } = this.#dependencies
+    link.locator.setPushed([])
+    link.locator.replicationSucceeded()
+    this.#replicators.forgetLeaderStatus()
+    this.#primaryWasLost = false
+    this.#rejoinAll(state.read((tx) => tx.federationStates.all()).value)
+    if (wan && this.#options.enabled) this.#startWanJoin(wan)
   }
 
   /**
@@ -334,6 +345,9 @@ export class Federation {
   #startWanJoin(wan: GossipPool): void {
     const { clock, random, log } = this.#dependencies
     const { primaryDatacenter } = this.#options
+    this.#wanJoin?.stop()
+    this.#wanJoin = undefined
+    if (this.#primary) return
     const wanJoin = new WanJoin(primaryDatacenter, {
       wan,
       clock,
@@ -343,7 +357,6 @@ export class Federation {
     })
     this.#wanJoin = wanJoin
     wanJoin.start()
-    this.#stops.push(() => wanJoin.stop())
   }
 
   /** Waits briefly until a write made in the primary has been replicated to this datacenter. */
@@ -384,12 +397,16 @@ export class Federation {
       const { value, watch } = state.read((tx) => ({ states: tx.federationStates.all(), own: catalogGateways(tx) }))
       link.locator.setStates(value.states)
       link.locator.setOwn(value.own)
-      this.#rejoin?.setDatacenters(value.states.flatMap((entry) => (this.#isOther(entry) ? [entry.Datacenter] : [])))
+      this.#rejoinAll(value.states)
       this.#onGateways()
       cancel = watch.onFire(follow)
     }
     follow()
     this.#stops.push(() => cancel())
+  }
+
+  #rejoinAll(states: readonly FederationState[]): void {
+    this.#rejoin?.setDatacenters(states.flatMap((entry) => (this.#isOther(entry) ? [entry.Datacenter] : [])))
   }
 
   #startFlood(wan: GossipPool): void {

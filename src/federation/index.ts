@@ -14,6 +14,7 @@ export { type FederationSecret, parseFederationSecret, renderFederationSecret } 
 export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { federationSettings } from './secret/server-settings.ts'
 export type { CertificateStatus, DatacenterStatus, FederationProblem, FederationStatus } from './status/status.ts'
+export { choosePrimary, type NamedPrimary, storedPrimary } from './trust/effective-primary.ts'
 export { membershipError } from './trust/errors.ts'
 export { authorizeMember, memberOperation } from './trust/member-authorization.ts'
 export type { RotationRun, RotationStep, StagedRotation } from './trust/staged-rotation.ts'

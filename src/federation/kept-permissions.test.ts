@@ -62,15 +62,18 @@ before(async () => {
     tx.putAclToken(token(LESS, READING))
     tx.putAclPolicy(policy(RENAMED, 'apps', 'key_prefix "a" { policy = "write" }'))
   })
-  const identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
+  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   const locator = { replicationSucceeded: () => {}, replicationFailed: () => {} }
-  copies = new Replicators('dc1', {
-    ...dependencies,
-    state: dc2.state,
-    locator,
-    requireFederationStates: () => {},
-    identity,
-  })
+  copies = new Replicators(
+    { primaryDatacenter: 'dc1' },
+    {
+      ...dependencies,
+      state: dc2.state,
+      locator,
+      requireFederationStates: () => {},
+      identity,
+    },
+  )
   copies.start(dc2.endpoints)
 })
 after(async () => {

@@ -53,7 +53,7 @@ test('data replicated from another cluster stays until follow-primary, and can b
   })
   assert.equal(entriesOf(dc2), 1)
   // Returning to the former primary needs no confirmation.
-  await new PrimaryIdentity('dc0', { ...dependencies, state: dc2.state }).check(
+  await new PrimaryIdentity({ primaryDatacenter: 'dc0' }, { ...dependencies, state: dc2.state }).check(
     IndexedCARoots.of({ TrustDomain: `${FORMER}.consul` }),
   )
   copies.wake()

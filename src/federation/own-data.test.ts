@@ -114,14 +114,17 @@ before(async () => {
     // Expired but never reaped, because only the primary reaps global tokens.
     tx.putAclToken({ ...globalToken, AccessorID: ENDED, SecretID: ENDED, ExpirationTime: '2020-01-01T00:00:00Z' })
   })
-  identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
-  copies = new Replicators('dc1', {
-    ...dependencies,
-    state: dc2.state,
-    locator: { replicationSucceeded: () => {}, replicationFailed: () => void wayFailures++ },
-    requireFederationStates: () => {},
-    identity,
-  })
+  identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
+  copies = new Replicators(
+    { primaryDatacenter: 'dc1' },
+    {
+      ...dependencies,
+      state: dc2.state,
+      locator: { replicationSucceeded: () => {}, replicationFailed: () => void wayFailures++ },
+      requireFederationStates: () => {},
+      identity,
+    },
+  )
   copies.start(dc2.endpoints)
 })
 after(async () => {

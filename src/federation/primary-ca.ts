@@ -17,13 +17,16 @@ const ROOTS_WAIT_NS = 600 * 1e9
  */
 export function createPrimaryCaClient(
   endpoints: () => Endpoints,
-  primaryDatacenter: string,
   token: () => string,
   identity: Pick<PrimaryIdentity, 'check'>,
 ): PrimaryCAClient {
   return {
     roots: async (minIndex, signal) => {
-      const request = { Datacenter: primaryDatacenter, MinQueryIndex: minIndex, MaxQueryTime: ROOTS_WAIT_NS }
+      const request = {
+        Datacenter: endpoints().primaryDatacenter,
+        MinQueryIndex: minIndex,
+        MaxQueryTime: ROOTS_WAIT_NS,
+      }
       const roots = await endpoints().call(connectCa.roots, DCSpecificRequest.of(request), { signal, internal: true })
       await identity.check(roots)
       return roots
@@ -31,7 +34,7 @@ export function createPrimaryCaClient(
     signIntermediate: (CSR) =>
       endpoints().call(
         connectCa.signIntermediate,
-        CASignRequest.of({ Datacenter: primaryDatacenter, CSR, Token: token() }),
+        CASignRequest.of({ Datacenter: endpoints().primaryDatacenter, CSR, Token: token() }),
         { internal: true },
       ),
   }

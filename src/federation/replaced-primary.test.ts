@@ -84,7 +84,6 @@ test('an emptied primary with another cluster ID deletes nothing, and the error 
   assert.equal(identity.unacceptedPrimary?.Offered, NEW)
   const authority = createPrimaryCaClient(
     () => dc2.endpoints,
-    'dc1',
     () => REPLICATION,
     identity,
   )

@@ -21,7 +21,7 @@ export function aclPort(
   { config, dataDir }: CoreOptions,
   { tokens, recoveryToken, federation }: AclPortDependencies,
 ): AclPort {
-  const { acl, datacenter, primaryDatacenter } = config
+  const { acl, datacenter } = config
   return {
     enabled: acl.enabled,
     defaultPolicy: acl.defaultPolicy === 'deny' ? 'deny' : 'allow',
@@ -29,7 +29,9 @@ export function aclPort(
     intentionPolicy: acl.intentionPolicy,
     tokenTtlMs: acl.tokenTtlMs,
     keyListPolicy: acl.enableKeyListPolicy,
-    replicatesTokens: datacenter !== primaryDatacenter && acl.enableTokenReplication,
+    get replicatesTokens() {
+      return datacenter !== config.primaryDatacenter && acl.enableTokenReplication
+    },
     replicationToken: () => tokens.get('replication'),
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]

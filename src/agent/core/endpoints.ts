@@ -42,7 +42,9 @@ export function makeEndpoints(
   return new Endpoints({
     ...shared,
     datacenter: config.datacenter,
-    primaryDatacenter: config.primaryDatacenter,
+    get primaryDatacenter() {
+      return config.primaryDatacenter
+    },
     state,
     router: federation.router,
     ports: {

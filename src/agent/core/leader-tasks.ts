@@ -36,9 +36,9 @@ export async function registerLeaderTasks(
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
   if (config.acl.enabled) await leadership.addTask('access control', () => startAcls(options, dependencies, state))
   await leadership.addTask('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
-  if (config.datacenter === config.primaryDatacenter) {
-    await leadership.addTask('federation identity', () => federation.identity.forget())
-  }
+  await leadership.addTask('federation identity', () =>
+    config.datacenter === config.primaryDatacenter ? federation.identity.forget() : () => {},
+  )
   await leadership.addTask('federation', (signal) => federation.lead(signal))
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))

@@ -93,6 +93,8 @@ export class Leadership {
   #term = new AbortController()
   /** Set while this server is the leader. */
   #leaderSignal: AbortSignal | undefined
+  /** Set while the leader tasks run. Aborting `restart` stops them, and starts them again. */
+  #round: { readonly restart: AbortController; readonly signal: AbortSignal } | undefined
   #seen: { readonly leader: LeaderServer; readonly atMs: number } | undefined
   #holdOffUntilMs = 0
   #loops: Promise<unknown> = Promise.resolve()
@@ -129,7 +131,12 @@ export class Leadership {
   async addTask(name: string, start: StartLeaderTask): Promise<void> {
     const task = { name, start }
     this.#tasks.push(task)
-    if (this.#leaderSignal) await this.#startTask(task, this.#leaderSignal).tried
+    if (this.#round?.signal.aborted === false) await this.#startTask(task, this.#round.signal).tried
+  }
+
+  /** Stops the leader tasks and starts them again, without an election. Does nothing on a follower. */
+  restartTasks(): void {
+    this.#round?.restart.abort(new DOMException('the leader tasks are restarting', 'AbortError'))
   }
 
   /** Resolves once this server is the leader and has started its tasks, or another server is the leader. */
@@ -223,25 +230,41 @@ export class Leadership {
     metrics.gauge('consul.server.isLeader', 1)
     announce()
     this.#notify()
-    for (const task of [...this.#tasks]) {
-      if (signal.aborted) break
-      await this.#startTask(task, signal).tried
-    }
-    this.#settled.resolve()
-    await aborted(signal)
+    do {
+      await this.#runTasks(signal)
+      if (!signal.aborted) await this.#stopTasks()
+    } while (!signal.aborted)
     await this.#endTerm()
     if (ended.aborted) return
     log.warn('cluster leadership lost', { leader: this.#self.name })
     void this.refreshLeader()
   }
 
-  /** Stops the leader tasks in reverse order. Concurrent calls wait for the same completion. */
+  /** Starts the leader tasks, and resolves when they must stop. */
+  async #runTasks(term: AbortSignal): Promise<void> {
+    const restart = new AbortController()
+    const signal = AbortSignal.any([term, restart.signal])
+    this.#round = { restart, signal }
+    for (const task of [...this.#tasks]) {
+      if (signal.aborted) break
+      await this.#startTask(task, signal).tried
+    }
+    this.#settled.resolve()
+    await aborted(signal)
+  }
+
   async #endTerm(): Promise<void> {
     if (this.#leaderSignal) {
       this.#leaderSignal = undefined
       this.#dependencies.metrics.gauge('consul.server.isLeader', 0)
       this.#notify()
     }
+    await this.#stopTasks()
+  }
+
+  /** Stops the leader tasks in reverse order. Concurrent calls wait for the same completion. */
+  async #stopTasks(): Promise<void> {
+    this.#round = undefined
     const running = this.#running.splice(0).reverse()
     this.#ending = this.#ending.then(async () => {
       for (const task of running) await task.stop()

@@ -21,10 +21,10 @@ export function createMeshCa(
   dependencies: CoreDependencies,
   parts: MeshCaDependencies,
 ): CADriver {
-  const { datacenter, primaryDatacenter, domain } = config
+  const { datacenter, domain } = config
   const { state, tokens, federation } = parts
   const replicationToken = () => tokens.get('replication')
-  const isPrimary = datacenter === primaryDatacenter
+  const primary = federation.authority(replicationToken)
   return new CADriver(
     { datacenter, domain },
     {
@@ -35,7 +35,9 @@ export function createMeshCa(
       clock: dependencies.clock,
       random: dependencies.random,
       log: dependencies.logSink.logger('agent.server.connect'),
-      ...(!isPrimary && { primary: federation.authority(replicationToken) }),
+      get primary() {
+        return datacenter === config.primaryDatacenter ? undefined : primary
+      },
     },
   )
 }

@@ -5,9 +5,12 @@ import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { TlsIdentity } from '#net'
 import type { Engine } from '#store'
 import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
+import type { EffectivePrimary } from './effective-primary.ts'
 
 export interface CoreOptions {
+  /** The configuration at startup, except that `primaryDatacenter` is always the effective primary. */
   readonly config: RuntimeConfig
+  readonly primary: EffectivePrimary
   readonly nodeId: string
   readonly dataDir: string
   /** The directory of an embedded store to migrate into the new etcd. See StoreLocation. */

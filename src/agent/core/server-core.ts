@@ -3,7 +3,7 @@
  * local services) on top of the core.
  */
 import { type Logger, messageOf } from '#base'
-import type { Endpoints } from '#endpoints'
+import { type Endpoints, withLivePrimary } from '#endpoints'
 import { Federation } from '#federation'
 import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
@@ -12,6 +12,7 @@ import { type Engine, NO_MEMBERS } from '#store'
 import { AgentTokens } from '../agent-tokens.ts'
 import { CertificateMonitor } from '../certificates.ts'
 import type { ComponentStack } from '../component-stack.ts'
+import { parseGateway } from '../gateway-addresses.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { OpenStore } from '../store/options.ts'
@@ -35,6 +36,7 @@ export interface ServerCore {
   readonly serverPort: ServerPort
   readonly grpc: CoreNetwork['grpc']
   readonly federation: Federation
+  readonly primary: CoreOptions['primary']
   readonly endpoints: Endpoints
   readonly tokens: AgentTokens
   readonly leadership: Leadership
@@ -62,9 +64,9 @@ export async function startServerCore(
   dependencies: CoreDependencies,
   started: ComponentStack,
 ): Promise<ServerCore> {
-  const { config, nodeId } = options
+  const { config, nodeId, primary } = options
   const { logSink, metrics, clock } = dependencies
-  const { datacenter, primaryDatacenter, domain, nodeName, acl } = config
+  const { datacenter, domain, nodeName, acl } = config
   const isFederated = config.connect.enableMeshGatewayWanFederation
   const log = logSink.logger('agent.server')
 
@@ -81,11 +83,12 @@ export async function startServerCore(
   // store, and so cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
+  await started.add(primary, (following) => following.stop()).follow(state)
 
   // Construct and wire all components before starting any of them.
   const certificates = new CertificateMonitor(datacenter, { ...options, state, clock, log, metrics })
   const federation = new Federation(
-    { datacenter, primaryDatacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated },
+    withLivePrimary(config, { datacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated }),
     {
       ...dependencies,
       ...network,
@@ -123,6 +126,14 @@ export async function startServerCore(
   // other servers while all components still work.
   tokens.onSet((kind) => kind === 'replication' && federation.retryReplication())
   started.add(federation, (running) => running.stop()).start()
+  federation.usePrimaryGateways(primary.gateways.map(parseGateway))
+  primary.onChange((hasNewName) => {
+    if (hasNewName) {
+      leadership.restartTasks()
+      federation.followNewPrimary()
+    }
+    federation.usePrimaryGateways(primary.gateways.map(parseGateway))
+  })
   if (ca) await started.add(ca, (running) => running.stop()).start()
   started.add(certificates, (running) => running.stop()).start()
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
@@ -133,6 +144,7 @@ export async function startServerCore(
   const open = () => network.open({ endpoints, state })
   return {
     ...parts,
+    primary,
     certificates,
     engine,
     store,

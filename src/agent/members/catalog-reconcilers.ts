@@ -43,11 +43,11 @@ export async function startCatalogReconcilers(
  */
 export async function seedEntries(
   config: RuntimeConfig,
-  { state }: Pick<ServerCore, 'state'>,
+  { state, primary }: Pick<ServerCore, 'state' | 'primary'>,
   logSink: CoreDependencies['logSink'],
 ): Promise<void> {
-  const { configEntries: entries, datacenter, primaryDatacenter } = config
-  if (datacenter !== primaryDatacenter) return
+  const { configEntries: entries, datacenter } = config
+  if (datacenter !== primary.primaryDatacenter) return
   await seedConfigEntries(state, { entries, datacenter, log: logSink.logger('agent') })
 }
 

@@ -25,7 +25,7 @@ beforeEach(async () => {
   dc1 = both.of('dc1')
   dc2 = both.of('dc2')
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
-  identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
+  identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   copies = createReplicators(dc2.state, dependencies)
   await write(dc1, 'of-primary')
 })

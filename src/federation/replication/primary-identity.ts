@@ -50,12 +50,16 @@ function isSame(one: PrimaryFingerprint, other: PrimaryFingerprint): boolean {
 
 /** Records which primary cluster is replicated, and rejects any other. */
 export class PrimaryIdentity {
-  readonly #datacenter: string
+  readonly #options: { readonly primaryDatacenter: string }
   readonly #dependencies: PrimaryIdentityDependencies
 
-  constructor(primaryDatacenter: string, dependencies: PrimaryIdentityDependencies) {
-    this.#datacenter = primaryDatacenter
+  constructor(options: { readonly primaryDatacenter: string }, dependencies: PrimaryIdentityDependencies) {
+    this.#options = options
     this.#dependencies = dependencies
+  }
+
+  get #datacenter(): string {
+    return this.#options.primaryDatacenter
   }
 
   /** A cluster with the primary's name that is waiting for an operator to accept it, if any. */

@@ -35,12 +35,15 @@ before(async () => {
   const { state } = dc2
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), state }
   await seedAcls(both.of('dc1').state, dependencies, { primary: true, initialManagement: Token })
-  copies = new Replicators('dc1', {
-    ...dependencies,
-    locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
-    requireFederationStates: () => {},
-    identity: new PrimaryIdentity('dc1', dependencies),
-  })
+  copies = new Replicators(
+    { primaryDatacenter: 'dc1' },
+    {
+      ...dependencies,
+      locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
+      requireFederationStates: () => {},
+      identity: new PrimaryIdentity({ primaryDatacenter: 'dc1' }, dependencies),
+    },
+  )
   copies.start(dc2.endpoints)
   const worked = () => Object.values(copies.status).every(({ lastSuccessWallMs }) => lastSuccessWallMs !== undefined)
   await eventually('everything is replicated', worked)

@@ -342,10 +342,9 @@ test("a server's own requests to the primary are marked so that client load cann
   await dc1.state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
   copies.start(dc2.endpoints)
   await eventually('the entry is replicated', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
-  const identity = new PrimaryIdentity('dc1', { ...base(), state: dc2.state })
+  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...base(), state: dc2.state })
   const authority = createPrimaryCaClient(
     () => dc2.endpoints,
-    'dc1',
     () => MANAGEMENT,
     identity,
   )
@@ -358,13 +357,16 @@ test("a server's own requests to the primary are marked so that client load cann
 test("a leader term that ends late does not stop the next term's replication", async (context) => {
   const both = await federation(['dc1', 'dc2'])
   const { state, endpoints } = both.of('dc2')
-  const copies = new Replicators('dc1', {
-    ...base(),
-    state,
-    locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
-    requireFederationStates: () => {},
-    identity: new PrimaryIdentity('dc1', { ...base(), state }),
-  })
+  const copies = new Replicators(
+    { primaryDatacenter: 'dc1' },
+    {
+      ...base(),
+      state,
+      locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
+      requireFederationStates: () => {},
+      identity: new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...base(), state }),
+    },
+  )
   context.after(async () => {
     copies.stop()
     await both.close()

@@ -64,7 +64,7 @@ export interface ReplicatorsDependencies {
 }
 
 export class Replicators {
-  readonly #primaryDatacenter: string
+  readonly #options: { readonly primaryDatacenter: string }
   readonly #dependencies: ReplicatorsDependencies
   readonly #replicators: RunningReplicator[] = []
   #leaderStatus: Readonly<Record<string, ReplicationStatus>> = {}
@@ -72,9 +72,18 @@ export class Replicators {
   #unsubscribe = () => {}
   #term = 0
 
-  constructor(primaryDatacenter: string, dependencies: ReplicatorsDependencies) {
-    this.#primaryDatacenter = primaryDatacenter
+  constructor(options: { readonly primaryDatacenter: string }, dependencies: ReplicatorsDependencies) {
+    this.#options = options
     this.#dependencies = dependencies
+  }
+
+  get #primaryDatacenter(): string {
+    return this.#options.primaryDatacenter
+  }
+
+  /** Forgets the status that the leader reported, because it describes the replication from another primary. */
+  forgetLeaderStatus(): void {
+    this.#leaderStatus = {}
   }
 
   /** @returns a function that stops only what this call has started */

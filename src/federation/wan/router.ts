@@ -52,7 +52,7 @@ export interface RouterDependencies {
 
 export class WanRouter implements Router {
   readonly datacenter: string
-  readonly primaryDatacenter: string
+  readonly #options: { readonly primaryDatacenter: string }
   readonly #dependencies: RouterDependencies
   /** The server that last responded in each datacenter, for at most REBALANCE_MS. */
   readonly #preferred = new Map<string, { readonly node: string; readonly sinceMs: number }>()
@@ -63,8 +63,12 @@ export class WanRouter implements Router {
 
   constructor(options: { datacenter: string; primaryDatacenter: string }, dependencies: RouterDependencies) {
     this.datacenter = options.datacenter
-    this.primaryDatacenter = options.primaryDatacenter
+    this.#options = options
     this.#dependencies = dependencies
+  }
+
+  get primaryDatacenter(): string {
+    return this.#options.primaryDatacenter
   }
 
   aliveServers(datacenter: string): readonly string[] {

@@ -21,13 +21,16 @@ type ReplicationDependencies = Pick<ReplicatorsDependencies, 'clock' | 'random' 
 
 /** Creates the replicators for a datacenter; call start() to run them. */
 export const createReplicators = (state: State, parts: ReplicationDependencies, primary = 'dc1'): Replicators =>
-  new Replicators(primary, {
-    locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
-    ...parts,
-    state,
-    requireFederationStates: () => {},
-    identity: new PrimaryIdentity(primary, { ...parts, state }),
-  })
+  new Replicators(
+    { primaryDatacenter: primary },
+    {
+      locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
+      ...parts,
+      state,
+      requireFederationStates: () => {},
+      identity: new PrimaryIdentity({ primaryDatacenter: primary }, { ...parts, state }),
+    },
+  )
 
 /** ACL settings for a secondary that replicates tokens with the given replication token. */
 export const tokenReplicationAcl = (replicationToken: string): Partial<AclPort> => ({
@@ -59,7 +62,7 @@ export async function replicatingPair(
   const copies = createReplicators(state, dependencies, primary)
   return {
     ...{ both, dc1, dc2, copies },
-    identity: new PrimaryIdentity(primary, { ...dependencies, state }),
+    identity: new PrimaryIdentity({ primaryDatacenter: primary }, { ...dependencies, state }),
     async close() {
       copies.stop()
       await both.close()

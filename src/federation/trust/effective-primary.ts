@@ -1,0 +1,41 @@
+/**
+ * Decides which datacenter is the primary, from the records in the store.
+ *
+ * A promotion outranks a local choice that was made before it, and both outrank `primary_datacenter`. A local choice is
+ * an accepted invitation, or an edit of `primary_datacenter` that overrules an earlier promotion or invitation.
+ */
+import type { ReadTx, WriteTx } from '#state'
+
+const CHOICE = 'chosen-primary'
+
+/** A primary datacenter, and the addresses of its mesh gateways to use until its federation state is known. */
+export interface NamedPrimary {
+  readonly Datacenter: string
+  readonly Gateways: readonly string[]
+}
+
+interface Choice extends NamedPrimary {
+  /** The epoch of the trust record when the choice was made. */
+  readonly Epoch: number
+}
+
+function choiceIn(tx: Pick<ReadTx, 'trustSecrets'>): Choice | undefined {
+  const text = tx.trustSecrets.get(CHOICE)
+  return text === undefined ? undefined : (JSON.parse(text) as Choice)
+}
+
+/** Returns the primary that the store names, or undefined if `primary_datacenter` applies. */
+export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>): NamedPrimary | undefined {
+  const trust = tx.federationTrust()
+  const choice = choiceIn(tx)
+  if (!trust?.Promotion || (choice && (trust.Epoch <= choice.Epoch || trust.Primary === choice.Datacenter))) {
+    return choice && { Datacenter: choice.Datacenter, Gateways: choice.Gateways }
+  }
+  return { Datacenter: trust.Primary, Gateways: [] }
+}
+
+/** Makes all servers of this datacenter follow a primary, until the next promotion. */
+export function choosePrimary(tx: WriteTx, { Datacenter, Gateways }: NamedPrimary): void {
+  const choice: Choice = { Datacenter, Gateways, Epoch: tx.federationTrust()?.Epoch ?? 0 }
+  tx.putTrustSecret(CHOICE, JSON.stringify(choice))
+}
