@@ -110,6 +110,7 @@ export class LeafCache {
   #manager = newLeafManager()
   #timer: Timer | undefined
   #cancelWatch: () => void = () => {}
+  #onChange: () => void = () => {}
   #stopped = false
 
   /** @param limit - maximum number of cached leaf certificates */
@@ -189,6 +190,16 @@ export class LeafCache {
     return [...this.#manager.leafs.values()].flatMap(({ certificate }) => (certificate ? [certificate.CertPEM] : []))
   }
 
+  /** Returns the key IDs of the CAs that signed the cached leaf certificates. */
+  authorityKeyIds(): readonly string[] {
+    return [...this.#manager.leafs.values()].map(({ authorityKeyId }) => authorityKeyId)
+  }
+
+  /** Sets the one listener, which is called when the cached leaf certificates may have changed. */
+  onChange(listener: () => void): void {
+    this.#onChange = listener
+  }
+
   #want(uri: string, client: string, names: LeafRequest['names']): LeafRequest {
     const nowMs = this.#dependencies.clock.nowMs()
     const known = this.#wanted.get(uri)
@@ -256,6 +267,7 @@ export class LeafCache {
     const { clock, random } = this.#dependencies
     const { state, effects } = stepLeafs(this.#manager, input, { nowMs: clock.wallMs(), random })
     this.#manager = state
+    if (input.kind === 'issued' || input.kind === 'forget') this.#onChange()
     for (const effect of effects) {
       if (effect.kind === 'issue') void this.#issue(effect.uri)
       else if (effect.kind === 'changed') this.#changed(effect.uri)

@@ -4,7 +4,7 @@
  */
 import { environment } from '#base'
 import { allowsWithoutIntention } from '#endpoints'
-import { ProxyConfigWatcher } from '#proxy-watch'
+import { ProxyConfigWatcher, ProxyTrustReporter } from '#proxy-watch'
 import { ConnectedProxies } from '#xds'
 import { agentError } from './agent-errors.ts'
 import type { ComponentStack } from './component-stack.ts'
@@ -50,6 +50,7 @@ export async function startLocalServices(
   const proxies = started.add(makeProxyConfigWatcher(options, dependencies, core, local, leafs), (running) =>
     running.close(),
   )
+  started.add(reportProxyTrust(dependencies, core, proxies, leafs), (running) => running.stop())
   return { local, events, leafs, proxies, envoys: new ConnectedProxies(dependencies) }
 }
 
@@ -107,4 +108,21 @@ function makeProxyConfigWatcher(
       log: log.named('proxies'),
     },
   )
+}
+
+/** Adds what this server's proxies trust to its report for the primary. */
+function reportProxyTrust(
+  { clock }: CoreDependencies,
+  { state, federation: { trust } }: ServerCore,
+  proxies: ProxyConfigWatcher,
+  leafs: LeafCache | undefined,
+): ProxyTrustReporter {
+  const reporter = new ProxyTrustReporter({
+    ...{ state, clock, ledger: proxies.trust },
+    cachedLeafKeyIds: () => leafs?.authorityKeyIds() ?? [],
+    onChange: () => trust.reportChanged(),
+  })
+  leafs?.onChange(() => reporter.changed())
+  trust.contribute(() => ({ Proxies: reporter.report() }))
+  return reporter
 }

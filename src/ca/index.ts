@@ -3,6 +3,7 @@
  * and secondary CAs, an agent's leaves, and expiry. Drivers supply time, keys, storage and RPC.
  */
 export { csrIdentity, keyPem } from './authority.ts'
+export { authorityKeyIdOf } from './certificates.ts'
 export { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 export { CADriver, type PrimaryCAClient } from './driver.ts'
 export { caError } from './errors.ts'

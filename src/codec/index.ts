@@ -33,6 +33,7 @@ export {
   int64,
   type Json,
   jsonName,
+  jsonOmitEmpty,
   type Kind,
   list,
   map,

@@ -3,15 +3,17 @@
  * Rebuilds the config when an input changes.
  */
 import { createHash } from 'node:crypto'
-import { meshError, type ProxyConfig, proxyConfigJson } from '#mesh'
+import { meshError, type ProxyConfig, type ProxyIssuerPolicy, proxyConfigJson, withIssuerPolicy } from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { IngressWatch } from './ingress-watch.ts'
+import { readIssuerPolicy } from './issuer-policy.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
 import { SidecarWatch } from './sidecar-watch.ts'
 import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
 import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
+import type { StateWatch } from './watches.ts'
 
 /** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
@@ -39,6 +41,7 @@ export class ProxyConfigSnapshot {
 /** Builds one proxy's config for one token, and rebuilds it after each change. */
 export class CachedProxyConfig {
   readonly #factory: WatchFactory
+  readonly #issuers: StateWatch<ProxyIssuerPolicy | null>
   #sidecar: SidecarWatch | undefined
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
@@ -55,6 +58,7 @@ export class CachedProxyConfig {
     owner: Omit<WatchOwner, 'onChange'>,
   ) {
     this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
+    this.#issuers = this.#factory.table()
   }
 
   /**
@@ -82,6 +86,7 @@ export class CachedProxyConfig {
   /** Stops all watches. */
   end(): void {
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
+    this.#issuers.end()
   }
 
   #invalidate(): void {
@@ -90,7 +95,9 @@ export class CachedProxyConfig {
   }
 
   async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
-    return new ProxyConfigSnapshot(await this.#buildConfig(proxy))
+    const config = await this.#buildConfig(proxy)
+    const policy = this.#issuers.get([], (tx) => readIssuerPolicy(this.#factory.dependencies.state, tx))
+    return new ProxyConfigSnapshot(withIssuerPolicy(config, policy))
   }
 
   #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {

@@ -5,3 +5,5 @@
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { type NamedProxy, type ProxyConfigOptions, ProxyConfigWatcher, type ProxyName } from './proxy-config-watcher.ts'
 export type { ProxySubscriber } from './subscribers.ts'
+export type { TrustSession } from './trust-ledger.ts'
+export { ProxyTrustReporter } from './trust-report.ts'

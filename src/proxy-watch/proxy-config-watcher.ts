@@ -15,6 +15,7 @@ import { authorizedProxy, isSameProxy, type RegisteredProxy, withListedProxies }
 import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
+import { TrustLedger, type TrustSession } from './trust-ledger.ts'
 import { createWatchPools } from './watch-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */
@@ -52,6 +53,8 @@ export interface ProxyConfigOptions extends ProxyConfigClient {
    * the request waits briefly for pending endpoints.
    */
   readonly isFirst?: boolean
+  /** Whether the built-in sidecar enforces the issuer policy. Sidecars of earlier releases do not. */
+  readonly checksIssuers?: boolean
 }
 
 interface CacheEntry {
@@ -73,11 +76,13 @@ export class ProxyConfigWatcher {
   readonly #idle = new Map<CacheEntry, Timer>()
   readonly #subscribers: ProxySubscribers
   readonly #pools = createWatchPools()
+  readonly trust: TrustLedger
 
   constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
     this.#dependencies = dependencies
     this.#subscribers = new ProxySubscribers(dependencies.clock)
+    this.trust = new TrustLedger(dependencies.clock)
   }
 
   /** Lists the proxies that are watching their config on this server. */
@@ -95,14 +100,23 @@ export class ProxyConfigWatcher {
    */
   async get(
     name: ProxyName,
-    { isKnown, waitMs, isFirst = false, ...client }: ProxyConfigOptions,
+    { isKnown, waitMs, isFirst = false, checksIssuers = false, ...client }: ProxyConfigOptions,
   ): Promise<ProxyConfigSnapshot> {
     const { clock } = this.#dependencies
     const deadline = clock.nowMs() + (isFirst ? PENDING_WAIT_MS : waitMs)
     const leftMs = () => deadline - clock.nowMs()
-    for await (const snapshot of this.follow(name, client, leftMs)) {
-      const waits = isFirst ? hasPending(snapshot.proxyConfig) : isKnown(snapshot)
-      if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
+    let session: TrustSession | undefined
+    try {
+      for await (const snapshot of this.follow(name, client, leftMs)) {
+        const { proxyConfig } = snapshot
+        const waits = isFirst ? hasPending(proxyConfig) : isKnown(snapshot)
+        if (proxyConfig.Kind === 'connect-proxy') session ??= this.trust.open(proxyConfig.ProxyID, proxyConfig.Node)
+        // A sidecar sends the hash of a config only after it has applied that config.
+        if (waits && !isFirst) session?.applied(proxyConfig, checksIssuers)
+        if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
+      }
+    } finally {
+      session?.end()
     }
     throw client.signal.reason
   }
@@ -198,6 +212,7 @@ export class ProxyConfigWatcher {
   /** Stops all watches. */
   close(): void {
     this.#subscribers.close()
+    this.trust.close()
     for (const entry of this.#cache.values()) this.#evict(entry)
   }
 

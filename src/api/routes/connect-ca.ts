@@ -103,6 +103,7 @@ function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
       {
         isKnown: ({ hash }) => hash === query.get('hash'),
         isFirst: !query.get('hash'),
+        checksIssuers: isSet(query, 'checks-issuers'),
         token,
         signal,
         waitMs: context.endpoints.cappedWaitMs(MaxQueryTime),

@@ -133,6 +133,8 @@ export const ProxyTrustReport = struct('ProxyTrustReport', {
   LeafAuthorityKeyIDs: list(string),
   /** The IDs of some proxies that lag behind, for messages. */
   Lagging: list(string),
+  /** The IDs of some built-in sidecars of an earlier release, which do not check issuers. */
+  Unenforcing: list(string),
 })
 export type ProxyTrustReport = ReturnType<typeof ProxyTrustReport.of>
 

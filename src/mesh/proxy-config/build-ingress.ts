@@ -51,6 +51,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     TrustDomain: trustDomain,
     Leaf: leaf,
     Roots: roots,
+    IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),

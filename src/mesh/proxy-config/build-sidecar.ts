@@ -96,6 +96,7 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     TrustDomain: trustDomain,
     Leaf: inputs.leaf,
     Roots: inputs.roots,
+    IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     AccessLogs: accessLogsOf(inputs),
     Extensions: extensionsOf(inputs),

@@ -117,6 +117,7 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
     Binds: gatewayBinds(proxy, node.Address, Config),
     ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
     Roots: roots,
+    IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),

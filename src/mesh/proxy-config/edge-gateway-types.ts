@@ -30,6 +30,7 @@ export interface IngressConfig {
   readonly Leaf: ProxyLeaf
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
+  readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttp
@@ -98,6 +99,7 @@ export interface TerminatingGatewayConfig {
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   readonly Roots: readonly string[]
+  readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
   readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttp
   readonly AccessLogs: SidecarConfig['AccessLogs']

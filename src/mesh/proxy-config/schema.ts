@@ -17,6 +17,7 @@ import {
   IntentionPermission,
   JwtProvider,
   JwtRequirement,
+  jsonOmitEmpty,
   type Kind,
   list,
   map,
@@ -25,6 +26,7 @@ import {
   type Struct,
   string,
   struct,
+  wireOmitEmpty,
   withLegacyForm,
 } from '#codec'
 import type * as ruleset from './types.ts'
@@ -267,6 +269,12 @@ const Leaf: Struct<ruleset.ProxyLeaf> = struct('RulesetLeaf', {
   PrivateKeyPEM: string,
   ValidBefore: string,
 })
+const IssuerPolicy: Struct<ruleset.ProxyIssuerPolicy> = struct('ProxyIssuerPolicy', {
+  Enforced: bool,
+  Issuers: items(struct('ProxyIssuer', { Datacenter: string, Subject: string, CertPEM: string })),
+  RevokedSubjects: items(string),
+  RevokedDatacenters: items(string),
+})
 const InboundService: Struct<ruleset.InboundService> = struct('InboundService', {
   ProxyID: string,
   Service: string,
@@ -286,6 +294,7 @@ export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRules
   TrustDomain: string,
   Leaf,
   Roots: items(string),
+  IssuerPolicy: jsonOmitEmpty(wireOmitEmpty(pointer(IssuerPolicy))),
   TLS: struct('RulesetTls', { Incoming: MeshTlsParams, Outgoing: MeshTlsParams }),
   AccessLogs,
   Extensions: items(Extension),

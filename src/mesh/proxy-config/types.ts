@@ -26,6 +26,8 @@ export interface SidecarConfig {
   readonly Leaf: ProxyLeaf
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
+  /** Null until the federation restricts issuers (issuer-policy.ts). */
+  readonly IssuerPolicy: ProxyIssuerPolicy | null
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
   readonly AccessLogs: AccessLogs
@@ -63,6 +65,22 @@ export interface ProxyLeaf {
   readonly PrivateKeyPEM: string
   /** The certificate's expiry time, in RFC 3339 format. */
   readonly ValidBefore: string
+}
+
+/** An intermediate CA that signs the leaf certificates of one datacenter. */
+export interface ProxyIssuer {
+  readonly Datacenter: string
+  readonly Subject: string
+  readonly CertPEM: string
+}
+
+/** The issuers that a proxy accepts. Datacenter names are in lower case. */
+export interface ProxyIssuerPolicy {
+  /** Whether a certificate is valid only if one of `Issuers` of the datacenter that it names has signed it. */
+  readonly Enforced: boolean
+  readonly Issuers: readonly ProxyIssuer[]
+  readonly RevokedSubjects: readonly string[]
+  readonly RevokedDatacenters: readonly string[]
 }
 
 /** TLS parameters as written in the `mesh` config entry. Empty values use the data plane's defaults. */

@@ -59,7 +59,8 @@ export async function watchSidecarConfig(
   const request = configRequest(proxyId)
   const expiry = new ProxyConfigExpiry(graceMs, dependencies, () => consumer.close())
   let last: SidecarConfig | undefined
-  await watchWithRetry(() => watchValues(client, request, { by: 'hash', wait: WAIT }, dependencies), {
+  const blocking = { by: 'hash', wait: WAIT, query: { 'checks-issuers': 'true' } } as const
+  await watchWithRetry(() => watchValues(client, request, blocking, dependencies), {
     ...dependencies,
     retry: RETRY,
     onValue: async (proxyConfig) => {

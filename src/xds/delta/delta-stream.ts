@@ -183,6 +183,21 @@ export class DeltaStream {
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
+  /** Whether Envoy kept secrets from an earlier stream that this stream has not replaced. */
+  get hasEarlierSecrets(): boolean {
+    const [name] = this.#subscriptions.get('secrets')?.initialNames ?? []
+    return name !== undefined
+  }
+
+  /**
+   * Whether Envoy has ACKed its secrets, and every resource that decides which callers it admits. Call this method
+   * after next().
+   */
+  get hasAckedTrust(): boolean {
+    const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', 'listeners', 'routes'])
+    return !isBusy && this.#subscriptions.has('listeners') && !this.#subscriptions.get('secrets')?.rejections.size
+  }
+
   /**
    * Whether unused resources may be removed now. The wait for the CDS ACK has a timeout, because the warming cluster
    * that blocks the ACK may be one of the clusters to remove.

@@ -9,7 +9,7 @@ import { aclError } from '#acl'
 import { type Clock, HanseError, IdentityMemo, type Logger, messageOf, networkOf, sleep, type Timer } from '#base'
 import { meshError, type ProxyConfig } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, LimitedLog } from '#net'
-import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher } from '#proxy-watch'
+import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher, TrustSession } from '#proxy-watch'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
@@ -181,6 +181,7 @@ class DeltaSession {
   #endpoints: RenderedEndpoints | undefined
   #desired: EncodedResources | undefined
   readonly #revocation = new Revocation()
+  #trust: TrustSession | undefined
   #revocationTimer: Timer | undefined
   /** Fires when the stream should stop waiting for clusters or endpoints to warm. */
   #warmingTimer: Timer | undefined
@@ -209,6 +210,7 @@ class DeltaSession {
 
   end(): void {
     this.#presence.end()
+    this.#trust?.end()
     for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
   }
 
@@ -382,8 +384,17 @@ class DeltaSession {
     this.#warmingTimer = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
+    this.#recordTrust()
     this.#waits = responses.length > 0 || !this.#stepRevocation()
     return responses
+  }
+
+  #recordTrust(): void {
+    const config = this.#endpoints?.proxyConfig
+    if (!config || config.Kind === 'mesh-gateway') return
+    this.#trust ??= this.#dependencies.proxyConfigs.trust.open(config.ProxyID, config.Node)
+    if (this.#stream.hasAckedTrust) this.#trust.applied(config, true)
+    else if (this.#stream.hasEarlierSecrets) this.#trust.resumed()
   }
 
   /** NACKed resources have their own retry timer, which config updates do not postpone. */

@@ -1,0 +1,69 @@
+/**
+ * Applies the federation's issuer policy to a proxy config.
+ *
+ * A revoked datacenter becomes a deny rule and loses its endpoints. Every data plane already enforces both, including a
+ * built-in sidecar of an earlier release, and a new deny rule also closes open connections.
+ */
+import { IdentityMemo } from '#base'
+import { Intention } from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import { intentionRules } from './intention-rules.ts'
+import type { ProxyConfig } from './proxy-config.ts'
+import type { InboundService, IntentionRule, ProxyIssuerPolicy, ResolvedCluster, ResolvedTarget } from './types.ts'
+
+/** Higher than the precedence of any intention. */
+const REVOCATION_PRECEDENCE = 1_000
+
+/** Whether a rule stands for a revoked datacenter, and not for an intention. */
+export const isRevocationRule = ({ Precedence }: IntentionRule): boolean => Precedence === REVOCATION_PRECEDENCE
+
+/** Whether a proxy can accept any certificate that names this datacenter. */
+export const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boolean =>
+  !policy.RevokedDatacenters.includes(datacenter.toLowerCase()) &&
+  (!policy.Enforced || policy.Issuers.some(({ Datacenter }) => Datacenter === datacenter.toLowerCase()))
+
+// The results are memoized, because the xDS server recognizes the unchanged parts of a config by their identity.
+const withRules = new IdentityMemo<unknown>()
+const services = new IdentityMemo<readonly InboundService[]>()
+const clusterLists = new IdentityMemo<readonly ResolvedCluster[]>()
+const clusters = new IdentityMemo<ResolvedCluster>()
+
+/** Returns the config unchanged if there is no policy. */
+export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerPolicy | null): ProxyConfig {
+  if (IssuerPolicy === null || config.Kind === 'mesh-gateway') return config
+  const denying = <T extends HasRules>(inbound: T) => withRevocationRules(inbound, config.TrustDomain, IssuerPolicy)
+  if (config.Kind === 'terminating-gateway') return { ...config, IssuerPolicy, Services: config.Services.map(denying) }
+  const Clusters = clusterLists.get([config.Clusters, IssuerPolicy], () =>
+    config.Clusters.map((cluster) => withTrustedEndpoints(cluster, IssuerPolicy)),
+  )
+  if (config.Kind !== 'connect-proxy') return { ...config, IssuerPolicy, Clusters }
+  const Additional = services.get([config.Additional, IssuerPolicy], () =>
+    config.Additional.map((each) => ({ ...each, Public: denying(each.Public) })),
+  )
+  return { ...config, IssuerPolicy, Clusters, Public: denying(config.Public), Additional }
+}
+
+interface HasRules {
+  readonly Rules: readonly IntentionRule[]
+}
+
+function withRevocationRules<T extends HasRules>(inbound: T, trustDomain: string, policy: ProxyIssuerPolicy): T {
+  if (policy.RevokedDatacenters.length === 0) return inbound
+  // The cast is safe: the memo's key includes `inbound`, which determines the type.
+  return withRules.get([inbound, policy], () => {
+    const denials = policy.RevokedDatacenters.map((SourceDatacenter) =>
+      Intention.of({ SourceName: '*', SourceDatacenter, Action: 'deny', Precedence: REVOCATION_PRECEDENCE }),
+    )
+    return frozen({ ...inbound, Rules: [...intentionRules(trustDomain, denials), ...inbound.Rules] })
+  }) as T
+}
+
+/** A target that no handshake could succeed with gets no endpoints, so that its failover targets take over at once. */
+function withTrustedEndpoints(cluster: ResolvedCluster, policy: ProxyIssuerPolicy): ResolvedCluster {
+  const isTrusted = ({ Datacenter }: ResolvedTarget) => isTrustedDatacenter(policy, Datacenter)
+  if (cluster.Targets.every(isTrusted)) return cluster
+  return clusters.get([cluster, policy], () => {
+    const Targets = cluster.Targets.map((each) => (isTrusted(each) ? each : { ...each, Endpoints: [], Pending: false }))
+    return frozen({ ...cluster, Targets })
+  })
+}

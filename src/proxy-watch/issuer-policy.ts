@@ -1,0 +1,41 @@
+/**
+ * Reads the issuer policy for proxies from the federation's trust record.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { IdentityMemo } from '#base'
+import { issuerPolicyOf } from '#ca'
+import type { FederationTrust } from '#codec'
+import type { ProxyIssuerPolicy } from '#mesh'
+import type { ReadTx, State } from '#state'
+
+const latest = new IdentityMemo<{ trust: FederationTrust | undefined; policy: ProxyIssuerPolicy | null }>()
+
+/**
+ * Returns the same object until the policy changes. Most changes of the trust record do not concern proxies, and must
+ * not cause the resources of every proxy to be rendered again.
+ */
+export function readIssuerPolicy(state: State, tx: ReadTx): ProxyIssuerPolicy | null {
+  const known = latest.get([state], () => ({ trust: undefined, policy: null }))
+  const trust = tx.federationTrust()
+  if (trust === known.trust) return known.policy
+  const policy = proxyPolicyOf(trust)
+  known.trust = trust
+  if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy
+  return known.policy
+}
+
+function proxyPolicyOf(trust: FederationTrust | undefined): ProxyIssuerPolicy | null {
+  const policy = issuerPolicyOf(trust)
+  return (
+    policy && {
+      Enforced: policy.Enforced,
+      Issuers: (policy.Issuers ?? []).map(({ Datacenter, Subject, CertPEM }) => ({
+        Datacenter: Datacenter.toLowerCase(),
+        Subject,
+        CertPEM,
+      })),
+      RevokedSubjects: policy.RevokedSubjects ?? [],
+      RevokedDatacenters: (policy.RevokedDatacenters ?? []).map((name) => name.toLowerCase()),
+    }
+  )
+}
