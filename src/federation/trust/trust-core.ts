@@ -22,6 +22,8 @@ import { recordOperation, reportOperation } from './record-operations.ts'
 import { withPrimary, withRegistered } from './registration.ts'
 import { replicateTrust } from './replication.ts'
 import { Reporter, type ReportSource } from './reporter.ts'
+import type { RotationDriver } from './rotation/rotation-driver.ts'
+import { addRotations } from './rotation/rotations.ts'
 import {
   type MembersView,
   type ServerCheck,
@@ -66,6 +68,8 @@ export class TrustCore {
   readonly nodeName: string
   readonly dependencies: TrustCoreDependencies
   readonly recordOperation: ReturnType<typeof recordOperation>
+  /** Where the owners of trust material register their StagedRotation. */
+  readonly rotations: RotationDriver
   readonly #options: TrustCoreOptions
   readonly #reporter = new Reporter(this)
   readonly #operations: AnyOperation[] = []
@@ -82,6 +86,7 @@ export class TrustCore {
     this.dependencies = dependencies
     this.recordOperation = recordOperation(dependencies.state, dependencies.endpoints)
     this.addOperations(this.recordOperation, reportOperation, ...this.#reporter.operations)
+    this.rotations = addRotations(this)
     this.addTask('server', (signal) => this.#watch(signal))
     this.addTask('server', (signal) => this.#reporter.start(signal))
     this.addTask('leader', (signal) => this.#reporter.lead(signal))

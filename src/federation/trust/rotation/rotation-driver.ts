@@ -4,7 +4,7 @@
  * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Logger, messageOf, Pause } from '#base'
+import { type Clock, escapeControlCharacters, type Logger, messageOf, Pause } from '#base'
 import type { Rotation, RotationWait } from '#codec'
 import type { State, WriteTx } from '#state'
 import type { StagedRotation } from '../staged-rotation.ts'
@@ -43,18 +43,8 @@ export class RotationDriver {
     return this.#registered.get(target)
   }
 
-  /**
-   * Starts the leader task. It is idle unless the trust record names this datacenter as the primary.
-   *
-   * @returns a function that stops the task
-   */
-  lead(leading: AbortSignal): () => void {
-    const stopped = new AbortController()
-    void this.#run(AbortSignal.any([leading, stopped.signal]))
-    return () => stopped.abort()
-  }
-
-  async #run(signal: AbortSignal): Promise<void> {
+  /** Runs until the signal aborts. It is idle unless the trust record names this datacenter as the primary. */
+  async run(signal: AbortSignal): Promise<void> {
     const { state, clock, log } = this.#dependencies
     const pause = new Pause(clock)
     while (!signal.aborted) {
@@ -119,7 +109,10 @@ export class RotationDriver {
   async #recordWaits(rotation: Rotation, waits: readonly RotationWait[]): Promise<void> {
     const WaitingFor = waits
       .slice(0, MAX_WAITS)
-      .map(({ Datacenter, Reason }) => ({ Datacenter, Reason: Reason.slice(0, MAX_REASON_LENGTH) }))
+      .map(({ Datacenter, Reason }) => ({
+        Datacenter,
+        Reason: escapeControlCharacters(Reason.slice(0, MAX_REASON_LENGTH)),
+      }))
     if (isDeepStrictEqual(WaitingFor, rotation.WaitingFor)) return
     await this.#dependencies.state.write((tx) => {
       const trust = tx.federationTrust()

@@ -1,0 +1,46 @@
+/**
+ * Brings the keyring of one gossip pool to a stage of a rotation.
+ *
+ * Each stage includes the earlier ones, and starts from what the pool reports. So a node that has joined in the
+ * meantime, or that lost a change in a crash, gets the new key before any other node encrypts with that key.
+ */
+import type { KeyringResponse } from '#codec'
+
+export type KeyringOperation = 'list' | 'install' | 'use' | 'remove'
+export type PoolResult = Pick<KeyringResponse, 'Keys' | 'PrimaryKeys' | 'NumNodes' | 'Messages' | 'Error'>
+/** Runs a keyring operation on every node of one pool. */
+export type PoolKeyring = (operation: KeyringOperation, key: string) => Promise<PoolResult>
+export type KeyStage = 'installed' | 'primary' | 'only'
+
+/** A remote pool decides how many keys it lists, so each attempt removes only a few. */
+const MAX_REMOVALS = 8
+
+/** @returns why the pool has not reached the stage yet, or undefined once it has */
+export async function advancePoolKey(pool: PoolKeyring, key: string, stage: KeyStage): Promise<string | undefined> {
+  const listed = await pool('list', '')
+  if (isUnencrypted(listed)) return undefined
+  if (listed.Error !== '') return failureOf('list', listed)
+  const isMissing = (counts: PoolResult['Keys']) => (counts?.[key] ?? 0) < listed.NumNodes
+  const others = stage === 'only' ? Object.keys(listed.Keys ?? {}).filter((each) => each !== key) : []
+  const changes: (readonly [KeyringOperation, string])[] = [
+    ...(isMissing(listed.Keys) ? [['install', key] as const] : []),
+    ...(stage !== 'installed' && isMissing(listed.PrimaryKeys) ? [['use', key] as const] : []),
+    ...others.slice(0, MAX_REMOVALS).map((each) => ['remove', each] as const),
+  ]
+  for (const [operation, operand] of changes) {
+    const result = await pool(operation, operand)
+    if (result.Error !== '') return failureOf(operation, result).replaceAll(operand, '<key>')
+  }
+  return others.length > MAX_REMOVALS ? 'more old keys have to be removed' : undefined
+}
+
+/** Whether every node has responded that it has no keyring. Encryption cannot be turned on at runtime. */
+function isUnencrypted({ Keys, Messages, NumNodes }: PoolResult): boolean {
+  const refusals = Object.values(Messages ?? {}).filter((text) => text.includes('encryption not enabled'))
+  return Object.keys(Keys ?? {}).length === 0 && NumNodes > 0 && refusals.length >= NumNodes
+}
+
+function failureOf(operation: KeyringOperation, { Error: error, Messages }: PoolResult): string {
+  const [first] = Object.entries(Messages ?? {})
+  return `keyring ${operation} failed: ${error}${first ? ` (${first.join(': ')})` : ''}`
+}

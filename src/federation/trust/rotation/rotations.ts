@@ -1,0 +1,15 @@
+/**
+ * Adds rotation to federation trust: the leader task (rotation-driver.ts), the operator's RPCs, and the gossip target.
+ * The components that own the other targets register them.
+ */
+import type { TrustCore } from '../trust-core.ts'
+import { gossipRotation } from './gossip-rotation.ts'
+import { RotationDriver } from './rotation-driver.ts'
+import { waitingForSecrets } from './settled.ts'
+
+export function addRotations(core: TrustCore): RotationDriver {
+  const driver = new RotationDriver({ ...core.dependencies, unsettled: () => waitingForSecrets(core) })
+  driver.register('gossip', gossipRotation(core))
+  core.addTask('primary', (signal) => void driver.run(signal))
+  return driver
+}

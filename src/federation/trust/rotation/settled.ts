@@ -1,0 +1,23 @@
+/**
+ * Tells a rotation which members lag behind the trust record. Consul and earlier releases never report, so they are
+ * left out: each target decides for itself whether it can work with them.
+ */
+import type { RotationWait } from '#codec'
+import type { TrustCore } from '../trust-core.ts'
+import { presentMembers } from '../waits.ts'
+
+/** Returns the members that have not applied the current trust record. */
+export function waitingForRecord(core: TrustCore): readonly RotationWait[] {
+  const silent = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
+  return core.waitingForVersion(core.requireRecord()).filter(({ Datacenter }) => !silent.has(Datacenter))
+}
+
+/** Like waitingForRecord(), but also waits for the controllers to update their Kubernetes Secrets. */
+export function waitingForSecrets(core: TrustCore): readonly RotationWait[] {
+  const behind = waitingForRecord(core)
+  if (behind.length > 0) return behind
+  return presentMembers(core.record()).flatMap(({ Datacenter }) => {
+    const stale = core.reportOf(Datacenter)?.StaleSecrets ?? []
+    return stale.length === 0 ? [] : [{ Datacenter, Reason: `Kubernetes Secrets are out of date: ${stale.join(', ')}` }]
+  })
+}
