@@ -20,7 +20,7 @@ import { replicateNowOperation, untilReplicated } from './replication/read-your-
 import { Replicators } from './replication/replicators.ts'
 import { Diagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
-import type { FederationStatus } from './status/status.ts'
+import type { FederationProblem, FederationStatus } from './status/status.ts'
 import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
 import { TrustCore } from './trust/trust-core.ts'
 import type { LocalServers } from './wan/local-servers.ts'
@@ -53,6 +53,8 @@ export interface FederationDependencies {
   readonly state: State
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
+  /** Returns the problems of the server's other components, for the federation status. */
+  readonly serverProblems?: () => readonly FederationProblem[]
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger

@@ -4,7 +4,7 @@
  */
 import { type Logger, messageOf } from '#base'
 import { type Endpoints, withLivePrimary } from '#endpoints'
-import { Federation } from '#federation'
+import { Federation, type FederationProblem } from '#federation'
 import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
 import type { State } from '#state'
@@ -17,6 +17,7 @@ import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { OpenStore } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
+import { createBackups } from './backups.ts'
 import { openDatacenterState, openStandaloneStore } from './data.ts'
 import { makeEndpoints } from './endpoints.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
@@ -96,6 +97,7 @@ export async function startServerCore(
       wan: gossip.wan,
       state,
       certificates: () => certificates.list(),
+      serverProblems: (): readonly FederationProblem[] => backups?.problems() ?? [],
       log: logSink.logger('agent.federation'),
     },
   )
@@ -121,6 +123,7 @@ export async function startServerCore(
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
+  const backups = createBackups(options, dependencies, { state, endpoints, leadership })
 
   // Start the components. The RPC drain is registered last, so the drain runs first at shutdown. Clients then move to
   // other servers while all components still work.
@@ -140,6 +143,7 @@ export async function startServerCore(
   started.add(usage, (running) => running.stop()).start()
   await registerLeaderTasks(leadership, options, dependencies, { ...parts, members })
   await started.add(leadership, (running) => running.stop()).start()
+  if (backups) started.add(backups, (running) => running.stop()).start()
   started.add(network, (open) => open.drain())
   const open = () => network.open({ endpoints, state })
   return {

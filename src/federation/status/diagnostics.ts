@@ -60,6 +60,8 @@ export interface DiagnosticsDependencies extends ReplicationProblemsDependencies
   readonly reachability: Reachability
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
+  /** Returns the problems of the server's other components, such as late backups. */
+  readonly serverProblems?: (() => readonly FederationProblem[]) | undefined
   /** Called after each diagnostics check with this server's view of the federation. */
   readonly onCheck: (view: FederationView) => void
   readonly clock: Clock
@@ -133,6 +135,7 @@ export class Diagnostics {
           serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
         ),
         ...certificateProblems(certificates, this.#options),
+        ...(this.#dependencies.serverProblems?.() ?? []),
       ],
     }
   }

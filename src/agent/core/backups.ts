@@ -1,0 +1,34 @@
+/**
+ * Connects scheduled backups to a server's state.
+ */
+import { BackupSchedule } from '#backup'
+import { UNKNOWN_ORIGIN } from '#codec'
+import type { Endpoints } from '#endpoints'
+import type { State } from '#state'
+import type { Leadership } from './leadership.ts'
+import type { CoreDependencies, CoreOptions } from './options.ts'
+
+/** Returns the backup schedule, not yet started, or undefined if backups are off. */
+export function createBackups(
+  { config, nodeId }: CoreOptions,
+  { logSink, ...shared }: CoreDependencies,
+  { state, endpoints, leadership }: { state: State; endpoints: Endpoints; leadership: Leadership },
+): BackupSchedule | undefined {
+  if (config.backup === undefined) return undefined
+  return new BackupSchedule(config.backup, {
+    ...shared,
+    datacenter: config.datacenter,
+    nodeId,
+    log: logSink.logger('agent.backup'),
+    isLeader: () => leadership.leading,
+    dataId() {
+      const dataSet = state.read((tx) => tx.dataSet()).value
+      return dataSet?.Origin && dataSet.Origin !== UNKNOWN_ORIGIN ? dataSet.Origin : dataSet?.ID
+    },
+    async snapshot() {
+      // A server that is cut off from the store must not save old data under a new date.
+      await state.consistent()
+      return (await endpoints.snapshots.saveForBackup()).archive
+    },
+  })
+}
