@@ -4,11 +4,11 @@
  */
 import { metricsDump } from '#api'
 import { type Clock, collectWhenIdle, type LogSink, Metrics, ownHeap, type Random } from '#base'
-import { withLivePrimary } from '#endpoints'
+import { AuditLog, withLivePrimary } from '#endpoints'
 import { type Engine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import { ComponentStack } from './component-stack.ts'
-import type { RuntimeConfig } from './config/runtime.ts'
+import type { AuditLogConfig, RuntimeConfig } from './config/runtime.ts'
 import { EffectivePrimary } from './core/effective-primary.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import { type ServerCore, startServerCore } from './core/server-core.ts'
@@ -41,6 +41,8 @@ export interface AgentDependencies {
   readonly random: Random
   /** Opens a store to use instead of the configured store. See `CoreDependencies.openStore`. */
   readonly openStore?: (() => Promise<Engine>) | undefined
+  /** Opens the audit log's file, if the configuration asks for one. `write` must not throw. */
+  readonly openAuditLog?: (config: AuditLogConfig) => { write(line: string): void; close(): void }
   /** Cancels a start that is waiting for other servers. */
   readonly signal?: AbortSignal
 }
@@ -91,7 +93,7 @@ export async function startServer(options: AgentOptions, dependencies: AgentDepe
 
 async function startComponents(
   { config: configured, reloadConfig }: AgentOptions,
-  { logSink, clock, random, openStore, signal = new AbortController().signal }: AgentDependencies,
+  { logSink, clock, random, openStore, openAuditLog, signal = new AbortController().signal }: AgentDependencies,
   settings: Settings,
   directory: DataDirectory,
   started: ComponentStack,
@@ -114,7 +116,12 @@ async function startComponents(
     tls: () => settings.config.tls,
   }
   const onRemoved = () => shutdown.removed()
-  const dependencies: CoreDependencies = { logSink, metrics, clock, random, openStore, signal, onRemoved }
+  const auditFile = config.auditLog && openAuditLog?.(config.auditLog)
+  if (auditFile) started.add(auditFile, (file) => file.close())
+  const origin = { datacenter: config.datacenter, server: config.nodeName }
+  const audit = auditFile && new AuditLog({ ...origin, write: (line) => auditFile.write(line), clock, metrics })
+  if (audit) started.add(audit, (open) => open.close())
+  const dependencies: CoreDependencies = { logSink, metrics, clock, random, openStore, audit, signal, onRemoved }
 
   for (const sender of statsdSenders(config.telemetry, { metrics, clock, log: log.named('telemetry') })) {
     started.add(sender, (running) => running.stop()).start()

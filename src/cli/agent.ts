@@ -2,7 +2,7 @@
  * `hanse agent`: runs a server until a signal or `hanse leave` stops it. SIGHUP reloads the configuration.
  */
 import { flushCompileCache } from 'node:module'
-import type { Agent, LoadedConfig } from '#agent'
+import type { Agent, LoadedConfig, LogRotation } from '#agent'
 import {
   aborted,
   CONSUL_VERSION,
@@ -34,7 +34,7 @@ function withFile<T>(path: string, work: () => T): T {
 async function serve(
   { config, files }: LoadedConfig,
   logSink: LogSink,
-  { args, print, warn, signal }: CommandContext,
+  { args, print, warn, signal, stdout }: CommandContext,
 ): Promise<number> {
   const { watchFiles: followFiles, loadConfig, startAgent } = await import('#agent')
   const log = logSink.logger('agent')
@@ -65,9 +65,13 @@ async function serve(
     following?.cancel()
   }
   print(`==> Starting Hanse agent ${HANSE_VERSION} (Consul ${CONSUL_VERSION})`)
+  const openAuditLog = ({ file, rotation }: { file: string; rotation: LogRotation }) =>
+    file === '-'
+      ? { write: logOutput(stdout), close() {} }
+      : withFile(file, () => new LogFile(file, rotation, systemClock))
   const started = startAgent(
     { config, reloadConfig: () => following?.read(load) ?? load() },
-    { logSink, clock: systemClock, random: systemRandom, signal },
+    { logSink, clock: systemClock, random: systemRandom, signal, openAuditLog },
   )
   // An interrupt while waiting for the datacenter's other servers is not a failure.
   const agent = await started.catch((error: unknown) => {

@@ -6,6 +6,7 @@ import type { QueryCacheLimits } from '#cache'
 import type { OnUndecodableRecord } from '#codec'
 import type { State } from '#state'
 import type { AclPort } from './acl-port.ts'
+import type { AuditLog } from './audit/audit-log.ts'
 import type { AnyOperation } from './operation.ts'
 import type { Ports, Router } from './ports.ts'
 import type { QueryTimeouts } from './timeouts.ts'
@@ -29,6 +30,8 @@ export interface EndpointsOptions {
   readonly waits?: QueryTimeouts
   /** ACL settings. If unset, everything is allowed. */
   readonly acl?: AclPort
+  /** Unset if the audit log is off. */
+  readonly audit?: AuditLog | undefined
   /** Additional operations that other modules provide. */
   readonly operations?: readonly AnyOperation[]
 }

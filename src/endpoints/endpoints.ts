@@ -16,6 +16,7 @@ import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { withAclPreconditions } from './acl-preconditions.ts'
 import { datacenterOf, isLookupBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
+import { AuditedCalls } from './audit/audited-calls.ts'
 import { operationNameOf, originalCaller } from './caller-datacenter.ts'
 import { distancesFrom } from './catalog/distances.ts'
 import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-options.ts'
@@ -66,6 +67,7 @@ export class Endpoints {
   readonly #facts: AuthorizationContext
   readonly #site: RoutingContext
   readonly #reads: LocalReads
+  readonly #audited: AuditedCalls
   /** The part of the call context that all calls share. */
   readonly #shared: Omit<
     CallContext,
@@ -106,6 +108,12 @@ export class Endpoints {
       directory: options.ports.spoolDirectory,
       permissionsOf: (token) => this.latestPermissionsOf(token),
       forwarded: (token) => this.#tokens.forwarded(token),
+    })
+    this.#audited = new AuditedCalls({
+      ...options,
+      permissionsOf: (operation, args, caller) => resolveRequestPermissions(this.#tokens, operation, args, caller),
+      // The cast is safe: the arguments are those of the operation.
+      forwardingTarget: (operation, args) => forwardingTarget(operation, args as ReadArgs, this.#site),
     })
     const served = [...allOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
@@ -162,8 +170,11 @@ export class Endpoints {
   call(operation: AnyOperation, args: RoutedArgs, options: CallOptions = {}): Promise<unknown> {
     // The overloads guarantee that a read operation has read arguments.
     const request = withToken(args, options.token)
-    if (operation.access === 'read') return this.#callRead(operation, request as ReadArgs, options)
-    return this.#callOther(operation, request, options)
+    return this.#audited.run(operation, request, options, () =>
+      operation.access === 'read'
+        ? this.#callRead(operation, request as ReadArgs, options)
+        : this.#callOther(operation, request, options),
+    )
   }
 
   /**
@@ -173,7 +184,8 @@ export class Endpoints {
    * @returns undefined if call() must be used instead, which is the case if the read:
    * - targets another datacenter,
    * - needs fresher state than this server has,
-   * - is sorted by distance, or
+   * - is sorted by distance,
+   * - is recorded in the audit log, or
    * - has a token that the primary must resolve
    * @throws HanseError from the operation
    */
@@ -182,6 +194,7 @@ export class Endpoints {
     args: A,
   ): CachedResult<R> | undefined {
     if (
+      this.#audited.covers(operation) ||
       !this.isFreshEnough(args) ||
       sourceNodeOf(args) !== '' ||
       forwardingTarget(operation, args, this.#site) !== undefined
@@ -269,9 +282,12 @@ export class Endpoints {
       remoteAddress: context.client ?? context.remote,
     }
     try {
-      return operation.access === 'read'
-        ? await this.#handleRead(operation, decode(operation.args, body, MSGPACK_REQUEST_LIMITS), options)
-        : await this.#handleOther(operation, decode(operation.args, body, MSGPACK_REQUEST_LIMITS), options)
+      if (operation.access === 'read') {
+        const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
+        return await this.#audited.run(operation, args, options, () => this.#handleRead(operation, args, options))
+      }
+      const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
+      return await this.#audited.run(operation, args, options, () => this.#handleOther(operation, args, options))
     } catch (error) {
       this.#options.log.debug('RPC call failed', { method, from: context.remote, error: messageOf(error) })
       throw error

@@ -2,6 +2,7 @@
  * The options and process-level dependencies from which a server's core is built.
  */
 import type { Clock, LogSink, Metrics, Random } from '#base'
+import type { AuditLog } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import type { Engine } from '#store'
 import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
@@ -34,6 +35,8 @@ export interface CoreDependencies {
    * Opens a store to use instead of the configured store. Used by servers that run in one process and share a store.
    */
   readonly openStore?: (() => Promise<Engine>) | undefined
+  /** Unset if the audit log is off. */
+  readonly audit?: AuditLog | undefined
   /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal
   /** Called when the other servers have removed this server from the store's membership. */

@@ -22,6 +22,8 @@ import {
   writeArchive,
 } from '#snapshot'
 import { RestoredRecordValidator, STATE_SCHEMA_VERSION, type State } from '#state'
+import type { AuditLog } from '../audit/audit-log.ts'
+import { auditActorOf } from '../audit/audited-calls.ts'
 import type { AclPermissions } from '../permissions.ts'
 import type { Router } from '../ports.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
@@ -37,6 +39,7 @@ export interface SnapshotsDependencies {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
+  readonly audit?: AuditLog | undefined
   /** Directory for the spool files. */
   readonly directory: string | undefined
   /** Resolves a token's permissions after catching up with the store. @throws HanseError ACL_NOT_FOUND */
@@ -49,6 +52,9 @@ export interface SnapshotOptions {
   /** The target datacenter; empty for the local datacenter. */
   readonly datacenter: string
   readonly token: string
+  /** The client's address, and the datacenter in its server certificate, for the audit log. */
+  readonly remoteAddress?: string | undefined
+  readonly callerDatacenter?: string | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -67,7 +73,11 @@ export class Snapshots {
    * @throws HanseError PERMISSION_DENIED, SNAPSHOT_BUSY, SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE; for another datacenter
    *   REMOTE_ERROR, NO_PATH_TO_DATACENTER and others
    */
-  async save(options: SnapshotOptions): Promise<SavedSnapshot> {
+  save(options: SnapshotOptions): Promise<SavedSnapshot> {
+    return this.#audited('Snapshot.Save', options, () => this.#save(options))
+  }
+
+  async #save(options: SnapshotOptions): Promise<SavedSnapshot> {
     const remote = this.#remoteRequest(options, SNAPSHOT_OP.save)
     if (remote !== undefined) return requestRemoteSnapshot(this.#dependencies.router, remote, options.signal)
     await this.#authorize(options)
@@ -111,7 +121,25 @@ export class Snapshots {
    * @throws HanseError PERMISSION_DENIED, SNAPSHOT_…, STORE_…; the state is then unchanged, except after STORE_FAILED,
    *   where the outcome is unknown
    */
-  async restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    return this.#audited('Snapshot.Restore', options, () => this.#restore(options, archive))
+  }
+
+  async #audited<R>(operation: string, options: SnapshotOptions, run: () => Promise<R>): Promise<R> {
+    const { audit, datacenter, permissionsOf } = this.#dependencies
+    if (audit === undefined) return run()
+    const request = {
+      operation,
+      isWrite: operation === 'Snapshot.Restore',
+      client: options.remoteAddress,
+      via: options.callerDatacenter,
+      forwardedTo: ['', datacenter].includes(options.datacenter) ? undefined : options.datacenter,
+      actor: () => auditActorOf(permissionsOf(options.token)),
+    }
+    return audit.record(request, run)
+  }
+
+  async #restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
     const remote = this.#remoteRequest(options, SNAPSHOT_OP.restore)
     if (remote !== undefined) {
       await requestRemoteSnapshot(this.#dependencies.router, remote, options.signal, archive)

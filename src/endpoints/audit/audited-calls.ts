@@ -1,0 +1,81 @@
+/**
+ * Connects the dispatcher to the audit log: decides which calls are recorded, and names their client and object.
+ */
+import { decode } from '#codec'
+import type { State } from '#state'
+import type { CallOptions, WireContext } from '../endpoints-options.ts'
+import type { AnyOperation, RoutedArgs } from '../operation.ts'
+import type { AclPermissions } from '../permissions.ts'
+import type { AuditActor, AuditLog } from './audit-log.ts'
+import { changesState, isAuditedOperation, replyTarget, requestTarget } from './audited-operations.ts'
+
+type Caller = CallOptions & Partial<WireContext>
+
+export interface AuditedCallsDependencies {
+  readonly audit?: AuditLog | undefined
+  readonly state: State
+  readonly permissionsOf: (operation: AnyOperation, args: RoutedArgs, caller: Caller) => Permissions
+  /** Returns the datacenter that a call is forwarded to. */
+  readonly forwardingTarget: (operation: AnyOperation, args: RoutedArgs) => string | undefined
+}
+
+type Permissions = AclPermissions | Promise<AclPermissions>
+
+/** Names the holder of some permissions. */
+export function auditActorOf(permissions: Permissions): AuditActor | Promise<AuditActor> {
+  if (permissions instanceof Promise) return permissions.then(auditActorOf)
+  return { accessor: permissions.accessor || undefined }
+}
+
+/** Records the calls of one server. */
+export class AuditedCalls {
+  readonly #dependencies: AuditedCallsDependencies
+
+  constructor(dependencies: AuditedCallsDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** Whether clients' calls of an operation are recorded. Such calls must not be served from a response cache. */
+  covers({ name }: Pick<AnyOperation, 'name'>): boolean {
+    return this.#dependencies.audit !== undefined && isAuditedOperation(name)
+  }
+
+  /**
+   * Runs a call, and records it if its operation is audited. A read without a client is the server's own work, such as
+   * a watch for a proxy, and is not recorded.
+   *
+   * @param run - returns the reply, which is encoded if the caller came over RPC
+   */
+  run<R>(operation: AnyOperation, args: RoutedArgs, caller: Caller, run: () => Promise<R>): Promise<R> {
+    const { audit, state, permissionsOf, forwardingTarget } = this.#dependencies
+    if (audit === undefined || !isAuditedOperation(operation.name)) return run()
+    const isWrite = changesState(operation, args)
+    if (!isWrite && caller.remoteAddress === undefined) return run()
+    const isAccessor = (id: string) => state.read((tx) => tx.aclTokens.get(id)).value !== undefined
+    const named = requestTarget(operation.name, args, isAccessor)
+    const request = {
+      operation: operation.name,
+      isWrite,
+      client: caller.remote ?? caller.remoteAddress,
+      via: caller.callerDatacenter,
+      forwardedTo: forwardingTarget(operation, args),
+      actor: () =>
+        caller.internal ? { internal: true as const } : auditActorOf(permissionsOf(operation, args, caller)),
+    }
+    return audit.record(request, run, (reply) => {
+      const isEncoded = Buffer.isBuffer(reply)
+      // A list can be large, and names no single object.
+      if (reply === undefined || (isEncoded && !isWrite)) return named
+      return { ...named, ...replyTarget(isEncoded ? decodedOrNull(operation, reply) : reply, isWrite) }
+    })
+  }
+}
+
+/** A reply from another datacenter can be malformed, which must not keep the call out of the log. */
+function decodedOrNull(operation: AnyOperation, reply: Buffer): unknown {
+  try {
+    return decode(operation.reply, reply)
+  } catch {
+    return null
+  }
+}

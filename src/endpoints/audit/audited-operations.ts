@@ -1,0 +1,102 @@
+/**
+ * Which operations the audit log records, and which of their fields it may show.
+ */
+import type { AnyOperation } from '../operation.ts'
+
+/** The identifiers of a request's object, such as a policy's name. */
+export type AuditTarget = Readonly<Record<string, string | boolean | readonly string[]>>
+
+const AUDITED =
+  /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview))$/
+
+/** Operations that serve every proxy or request, and return only public or derived data. */
+const ROUTINE: ReadonlySet<string> = new Set([
+  'ACL.Authorize',
+  'ACL.ReplicationStatus',
+  'ConfigEntry.ResolveServiceConfig',
+  'ConnectCA.Roots',
+  'Intention.Check',
+])
+
+/** The fields of a request that are known not to be secret, by their path. Everything else is left out. */
+const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
+  op: ['Op', 'Operation'],
+  kind: ['Entry.Kind', 'Kind'],
+  id: ['PolicyID', 'RoleID', 'BindingRuleID', 'IntentionID', 'Intention.ID', 'ClusterID'],
+  name: ['Entry.Name', 'Name', 'PolicyName', 'Policy.Name', 'RoleName', 'Role.Name'],
+  authMethod: ['AuthMethodName', 'AuthMethod.Name', 'Auth.AuthMethod', 'BindingRule.AuthMethod'],
+  source: ['Intention.SourceName', 'Exact.SourceName'],
+  destination: ['Intention.DestinationName', 'Exact.DestinationName'],
+  action: ['Intention.Action'],
+  policies: ['ACLToken.Policies', 'Role.Policies'],
+  roles: ['ACLToken.Roles'],
+}
+
+const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
+  member: ['Member'],
+  rotate: ['Target'],
+  compromised: ['Compromised'],
+  configWrite: ['ConfigWritePrefixes'],
+}
+
+const REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
+  token: ['AccessorID', 'Token.AccessorID'],
+  id: ['ID'],
+  policies: ['Policies'],
+  roles: ['Roles'],
+  certificate: ['ServiceURI', 'AgentURI', 'ServerURI', 'KindURI'],
+  serial: ['SerialNumber'],
+}
+
+const MAX_TEXT_CHARACTERS = 256
+const MAX_LIST_ITEMS = 32
+
+/** Whether the audit log records the operation with this RPC method name. */
+export function isAuditedOperation(name: string): boolean {
+  return AUDITED.test(name) && !ROUTINE.has(name)
+}
+
+/** Whether a call changes or issues something, as opposed to reading. */
+export function changesState(operation: AnyOperation, args: object): boolean {
+  if (operation.access !== 'call') return operation.access === 'write'
+  return operation.hasExternalEffects === true && valueAt(args, 'Operation') !== 'list'
+}
+
+/**
+ * Returns the identifiers in a request.
+ *
+ * @param isAccessor - whether a token with this accessor ID exists. Otherwise the ID is left out, because it could be a
+ *   secret that the client has put in the wrong place.
+ */
+export function requestTarget(operation: string, args: object, isAccessor: (id: string) => boolean): AuditTarget {
+  const token = valueAt(args, 'TokenID')
+  const fields = operation.startsWith('Federation.') ? FEDERATION_FIELDS : REQUEST_FIELDS
+  return { ...(typeof token === 'string' && isAccessor(token) && { token }), ...pick(args, fields) }
+}
+
+/** Returns the identifiers in a reply. Links to policies and roles are shown only for a write. */
+export function replyTarget(reply: unknown, isWrite: boolean): AuditTarget {
+  return pick(reply, isWrite ? REPLY_FIELDS : { token: REPLY_FIELDS.token ?? [] })
+}
+
+function pick(from: unknown, fields: Readonly<Record<string, readonly string[]>>): AuditTarget {
+  const entries = Object.entries(fields).flatMap(([name, paths]) => {
+    const shown = paths.map((path) => show(valueAt(from, path))).find((value) => value !== undefined)
+    return shown === undefined ? [] : [[name, shown] as const]
+  })
+  return Object.fromEntries(entries)
+}
+
+function valueAt(from: unknown, path: string): unknown {
+  const child = (parent: unknown, key: string) =>
+    typeof parent === 'object' && parent !== null ? Reflect.get(parent, key) : undefined
+  return path.split('.').reduce(child, from)
+}
+
+function show(value: unknown): AuditTarget[string] | undefined {
+  if (value === true) return true
+  if (typeof value === 'string') return value === '' ? undefined : value.slice(0, MAX_TEXT_CHARACTERS)
+  if (!Array.isArray(value) || value.length === 0) return undefined
+  const nameOf = (item: unknown) => (typeof item === 'string' ? item : valueAt(item, 'Name') || valueAt(item, 'ID'))
+  return value.slice(0, MAX_LIST_ITEMS).map((item) => String(nameOf(item)).slice(0, MAX_TEXT_CHARACTERS))
+}
