@@ -25,6 +25,8 @@ export interface AclPort {
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
   readonly replicatesTokens: boolean
+  /** Whether `acl.tokens.local_management` is set. Local tokens then work before the primary was ever reached. */
+  readonly hasLocalManagement?: boolean
   /**
    * Returns the secret with which this datacenter calls the primary: its member credential, or else its replication
    * token. Returns an empty string if it has neither.

@@ -26,7 +26,12 @@ import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
 import { withLivePrimary } from './live-primary.ts'
-import { LocalReads, resolveRequestPermissions } from './local-reads.ts'
+import { LocalReads } from './local-reads.ts'
+import { delegatingCredential, filterDelegatedReply } from './members/delegation.ts'
+import { MemberAccess } from './members/member-access.ts'
+import { isDelegatedWrite } from './members/member-rights.ts'
+import { limitedToMember } from './members/member-writes.ts'
+import { RequestPermissions } from './members/request-permissions.ts'
 import type {
   AnyOperation,
   CallContext,
@@ -63,6 +68,8 @@ export class Endpoints {
   readonly snapshots: Snapshots
   readonly #primaryVerifier: PrimaryVerifier
   readonly #tokens: TokenResolver
+  readonly #members: MemberAccess
+  readonly #permissions: RequestPermissions
   readonly #forwarder: Forwarder
   readonly #facts: AuthorizationContext
   readonly #site: RoutingContext
@@ -102,16 +109,19 @@ export class Endpoints {
         isPrimaryReachable: () => this.#forwarder.isReachable(options.primaryDatacenter),
       }),
     )
+    this.#members = new MemberAccess({ state: options.state, clock: options.clock, site: this.#site })
+    this.#permissions = new RequestPermissions(this.#tokens, this.#members, this.datacenter)
     this.snapshots = new Snapshots({
       ...options,
       log: options.log.named('snapshot'),
       directory: options.ports.spoolDirectory,
       permissionsOf: (token) => this.latestPermissionsOf(token),
-      forwarded: (token) => this.#tokens.forwarded(token),
+      forwarded: (token, datacenter) => this.#forwardedToken(token, datacenter),
+      admit: (caller) => this.#members.admit('Snapshot', {}, caller, undefined),
     })
     this.#audited = new AuditedCalls({
       ...options,
-      permissionsOf: (operation, args, caller) => resolveRequestPermissions(this.#tokens, operation, args, caller),
+      permissionsOf: (operation, args, caller) => this.#permissions.resolve(operation, args, caller),
       // The cast is safe: the arguments are those of the operation.
       forwardingTarget: (operation, args) => forwardingTarget(operation, args as ReadArgs, this.#site),
     })
@@ -148,7 +158,7 @@ export class Endpoints {
     this.#reads = new LocalReads({
       ...options,
       waits,
-      tokens: this.#tokens,
+      permissions: this.#permissions,
       facts: this.#facts,
       context,
     })
@@ -330,6 +340,7 @@ export class Endpoints {
   ): Promise<Buffer> {
     authorizeServerOnlyCall(operation, args, options, this)
     const target = forwardingTarget(operation, args, this.#site)
+    this.#members.admit(operation.name, args, options.callerDatacenter, target)
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const result = await this.#reads.result(operation, args, options)
     const contact = this.contact()
@@ -345,8 +356,9 @@ export class Endpoints {
     authorizeServerOnlyCall(operation, args, options, this)
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
     const target = forwardingTarget(operation, args, this.#site)
+    if (target !== undefined) rejectMisdirectedPrimaryCall(operation, args, this)
+    this.#members.admit(operation.name, args, options.callerDatacenter, target)
     if (target !== undefined) {
-      rejectMisdirectedPrimaryCall(operation, args, this)
       rejectRelayedServerCall(operation, args, options, this)
       return this.#forward(operation, args, target, options)
     }
@@ -356,7 +368,7 @@ export class Endpoints {
   }
 
   async #run<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
-    const currentPermissions = () => resolveRequestPermissions(this.#tokens, operation, args, options)
+    const currentPermissions = () => this.#permissions.resolve(operation, args, options)
     for (let isRetry = false; ; isRetry = true) {
       const known = currentPermissions()
       let permissions = known instanceof Promise ? await known : known
@@ -367,7 +379,12 @@ export class Endpoints {
       }
       const startedMs = this.#options.clock.nowMs()
       try {
-        return await operation.run(this.#callContext(options, permissions, currentPermissions, isRetry), args)
+        const context = this.#callContext(options, permissions, currentPermissions, isRetry)
+        const member = isDelegatedWrite(operation.name) ? permissions.member : undefined
+        return await operation.run(
+          member ? { ...context, state: limitedToMember(context.state, member) } : context,
+          args,
+        )
       } catch (error) {
         // The call wrote nothing, and local state now includes every write acknowledged before the call, so retry with
         // the current permissions. The retry has no ACL preconditions, because otherwise a frequently changing policy
@@ -415,6 +432,9 @@ export class Endpoints {
     let request = args
     const send = () => this.#forward(operation, request, datacenter, options)
     const { sourceOf, reply } = operation
+    if (this.#delegatingCredential(operation, args, datacenter) !== undefined) {
+      return filterDelegatedReply(operation, args, await send(), await this.permissionsOf(args.Token))
+    }
     if (sourceOf === undefined || !isLookupBySecret(args) || datacenterOf(args) === datacenter) return send()
     const ask = async () => {
       const sent = send()
@@ -441,12 +461,16 @@ export class Endpoints {
     { signal, remoteAddress, internal: own = false }: CallOptions,
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
-    const seen = this.#withForwardedToken(args)
+    const credential = this.#delegatingCredential(operation, args, datacenter)
+    if (credential !== undefined) {
+      operation.authorize?.(args, await this.latestPermissionsOf(tokenOf(args), remoteAddress), this.#facts)
+    }
+    const seen = credential === undefined ? this.#withForwardedToken(args, datacenter) : { ...args, Token: credential }
     // This server does not resolve the token of a forwarded call, so identify the client by its address alone.
     const name = clientKeyOf(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
-        const note = this.localTokenNote(tokenOf(args), datacenter)
+        const note = credential !== undefined ? undefined : this.localTokenNote(tokenOf(args), datacenter)
         if (note === undefined || !endpointError.is(error, 'REMOTE_REFUSED')) throw error
         throw endpointError('REMOTE_REFUSED', { text: `${messageOf(error)} (${note})` }, error)
       })
@@ -500,7 +524,7 @@ export class Endpoints {
     const state = preconditions ? withAclPreconditions(this.#options.state, preconditions) : this.#options.state
     const signal = () => options.signal
     const ask: CallContext['callRemote'] = (wire, args, to) =>
-      this.#forwarder.call(wire, this.#withForwardedToken(args), to, options.signal)
+      this.#forwarder.call(wire, this.#withForwardedToken(args, to.datacenter), to, options.signal)
     const readToken: CallContext['readToken'] = (args) => this.call(tokenRead, args, options)
     return {
       ...this.#shared,
@@ -516,11 +540,22 @@ export class Endpoints {
     }
   }
 
-  /** Returns the arguments to forward to another datacenter, with any local token stripped. */
-  #withForwardedToken<A>(args: A): A {
+  /** Returns the member credential, if a request of a local token is to be forwarded with it (members/delegation.ts). */
+  #delegatingCredential({ name }: { readonly name: string }, args: object, datacenter: string): string | undefined {
+    if (datacenter !== this.primaryDatacenter || !this.#tokens.isLocal(tokenOf(args))) return undefined
+    return delegatingCredential(name, args, this.#facts)
+  }
+
+  /** Returns what to send in place of a token: nothing for a local token, and an assertion to an invited member. */
+  #forwardedToken(token: string, datacenter: string): string {
+    return this.#members.presentable(this.#tokens.forwarded(token), datacenter)
+  }
+
+  /** Returns the arguments to forward to another datacenter, with only such tokens as that datacenter may see. */
+  #withForwardedToken<A>(args: A, datacenter: string): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
-    const Token = this.#tokens.forwarded(tokenOf(args))
+    const Token = this.#forwardedToken(tokenOf(args), datacenter)
     if (!isLookupBySecret(args)) return { ...args, Token }
-    return { ...args, Token, TokenID: this.#tokens.forwarded(args.TokenID) }
+    return { ...args, Token, TokenID: this.#forwardedToken(args.TokenID, datacenter) }
   }
 }

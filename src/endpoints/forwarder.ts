@@ -21,6 +21,7 @@ import { remoteErrorCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
 import type { DatacenterField, WireCall } from './operation.ts'
+import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
 import { forwardedArgsAndTimeout, type QueryTimeouts } from './timeouts.ts'
@@ -49,6 +50,7 @@ export interface ForwardableOperation<A> {
   readonly access: string
   readonly args: Struct<A>
   readonly route?: DatacenterField<A>
+  authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
   checkSent?(args: A, datacenter: string, ports: Ports): void
 }
 

@@ -17,15 +17,15 @@ import {
 } from '#cache'
 import type { QueryMeta } from '#codec'
 import type { State } from '#state'
-import { authorizingToken, type TokenSelector } from './addressing.ts'
+import { authorizingToken } from './addressing.ts'
 import type { CallOptions } from './endpoints-options.ts'
 import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
-import type { ReadArgs, ReadContext, ReadOperation, RoutedArgs } from './operation.ts'
+import type { RequestPermissions } from './members/request-permissions.ts'
+import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
 import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import type { Ports } from './ports.ts'
 import { QueryBuilder } from './queries.ts'
 import { cappedWaitMs, type QueryTimeouts, withJitterMs } from './timeouts.ts'
-import type { TokenResolver } from './token-resolver.ts'
 
 export interface LocalReadsDependencies {
   readonly state: State
@@ -35,19 +35,9 @@ export interface LocalReadsDependencies {
   readonly metrics: Metrics
   readonly limits?: Partial<QueryCacheLimits>
   readonly waits: QueryTimeouts
-  readonly tokens: TokenResolver
+  readonly permissions: RequestPermissions
   readonly facts: AuthorizationContext
   readonly context: ReadContext
-}
-
-/** Resolves the permissions of a request. @throws HanseError ACL_NOT_FOUND */
-export function resolveRequestPermissions<A extends RoutedArgs>(
-  tokens: TokenResolver,
-  operation: TokenSelector<A>,
-  args: A,
-  { internal, remoteAddress }: CallOptions,
-): AclPermissions | Promise<AclPermissions> {
-  return internal ? ALL_PERMISSIONS : tokens.resolve(authorizingToken(operation, args), remoteAddress)
 }
 
 export class LocalReads {
@@ -88,8 +78,8 @@ export class LocalReads {
     operation: ReadOperation<A, R>,
     args: A,
   ): CachedResult<R> | undefined {
-    const permissions = this.#dependencies.tokens.resolveLocally(authorizingToken(operation, args))
-    return permissions && this.#tokenScoped(operation, args, permissions)
+    const permissions = this.#dependencies.permissions.resolveLocally(operation, args)
+    return permissions && this.#tokenScoped(operation, args, permissions, undefined)
   }
 
   /**
@@ -101,8 +91,8 @@ export class LocalReads {
     args: A,
     options: CallOptions,
   ): Promise<CachedResult<R>> {
-    const { state, clock, ports, metrics, tokens } = this.#dependencies
-    const known = resolveRequestPermissions(tokens, operation, args, options)
+    const { state, clock, ports, metrics, permissions: requests } = this.#dependencies
+    const known = requests.resolve(operation, args, options)
     let permissions = known instanceof Promise ? await known : known
     if (!this.isFreshEnough(args)) {
       // Authorize first, so that a denied request causes no round trip to the store.
@@ -110,9 +100,9 @@ export class LocalReads {
       await catchUp({ state, clock, freshness: ports.freshness }, args)
       // Resolve the token again. After catching up, the tables may show that the token was deleted, that the requested
       // object now exists, or that the object has a different owner.
-      permissions = await resolveRequestPermissions(tokens, operation, args, options)
+      permissions = await requests.resolve(operation, args, options)
     }
-    const result = this.#tokenScoped(operation, args, permissions)
+    const result = this.#tokenScoped(operation, args, permissions, options.callerDatacenter)
     metrics.count('consul.rpc.query')
     if (args.MinQueryIndex === 0) return result
     const { remoteAddress, signal } = options
@@ -135,17 +125,18 @@ export class LocalReads {
     operation: ReadOperation<A, R>,
     args: A,
     permissions: AclPermissions,
+    callerDatacenter: string | undefined,
   ): CachedResult<R> {
     const query = this.#authorizedQuery(operation, args, permissions)
     const result = this.#cache.get(query)
     if (permissions === ALL_PERMISSIONS) return result
-    const { tokens } = this.#dependencies
+    const { permissions: requests } = this.#dependencies
     const token = authorizingToken(operation, args)
-    const stands = () => tokens.isCurrent(token, permissions)
+    const stands = () => requests.isCurrent(operation.name, token, callerDatacenter, permissions)
     // The token may have lost access while the query was blocked, because the token's permissions or the object's owner
     // changed.
     const reauthorize = (next: CachedResult<R>, remoteAddress: string): CachedResult<R> | Promise<CachedResult<R>> => {
-      if (!stands()) return this.result(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
+      if (!stands()) return this.result(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress, callerDatacenter })
       if (operation.authorize === undefined) return next
       const allowed = this.#authorizedQuery(operation, args, permissions)
       // The ACL check used the current state, so the result must be current too.
@@ -153,7 +144,7 @@ export class LocalReads {
     }
     return new TokenScopedResult(result, {
       isCurrent: stands,
-      onChange: (callback) => tokens.onChange(token, callback),
+      onChange: (callback) => requests.onChange(token, permissions, callback),
       wait: (minIndex, timeoutMs, remoteAddress, end) => {
         const options = { timeoutMs, client: clientKeyOf(remoteAddress, permissions.accessor) }
         return this.#cache.wait(query, minIndex, options, {

@@ -14,11 +14,10 @@ export interface AuthorizationContext {
   readonly acl: AclPort
 }
 
-/** A server of another datacenter that makes a call. */
-export interface RemoteCaller {
-  readonly datacenter: string
-  readonly hasCredential: boolean
-  readonly withholdsSecrets: boolean
+/** A server of another datacenter that must not receive secrets. */
+interface RestrictedCaller {
+  /** The server's datacenter, if the server has presented its member credential. */
+  readonly member?: string
 }
 
 /** A token's identity and authorizer. */
@@ -35,11 +34,6 @@ export class AclPermissions {
    * ACLs do not apply.
    */
   readonly preconditions: Watch | undefined
-  /**
-   * The datacenter in the certificate of another datacenter's server that made the call. Set only for `Federation.*`
-   * operations and for the calls of invited members.
-   */
-  readonly callerDatacenter: string | undefined
   /** The datacenter whose member credential the caller has presented, together with its server certificate. */
   readonly member: string | undefined
   /** Whether replies must not contain the secrets of tokens, whatever the token allows. */
@@ -51,11 +45,10 @@ export class AclPermissions {
     key: string,
     authenticated: boolean,
     preconditions?: Watch,
-    caller?: RemoteCaller,
+    caller?: RestrictedCaller,
   ) {
-    this.callerDatacenter = caller?.datacenter
-    this.member = caller?.hasCredential ? caller.datacenter : undefined
-    this.withholdsSecrets = caller?.withholdsSecrets ?? false
+    this.member = caller?.member
+    this.withholdsSecrets = caller !== undefined
     this.accessor = accessor
     this.allows = allows
     this.key = key
@@ -79,7 +72,8 @@ export class AclPermissions {
  * The part of `AclPermissions` that is identical for all tokens with the same rules. Cached results may depend only on
  * this part.
  */
-export type SharedPermissions = Pick<AclPermissions, 'allows'> & Partial<Pick<AclPermissions, 'withholdsSecrets'>>
+export type SharedPermissions = Pick<AclPermissions, 'allows'> &
+  Partial<Pick<AclPermissions, 'member' | 'withholdsSecrets'>>
 
 /** Full permissions, for the server's internal calls and when ACLs are disabled. */
 export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)

@@ -28,12 +28,14 @@ import {
   compileAuthorizer,
   expandToken,
   isExpired,
+  parseAssertion,
   policiesForDatacenter,
 } from '#acl'
 import { type Clock, type Logger, messageOf, networkOf } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { podPoliciesOf } from './acl/pod-permissions.ts'
+import { findPresentedToken, rejectForeignAssertion } from './acl/presented-token.ts'
 import { type AclPort, hasTokenReplication } from './acl-port.ts'
 import { aclPreconditionsOf } from './acl-preconditions.ts'
 import { endpointError } from './errors.ts'
@@ -50,7 +52,7 @@ export const UNKNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: 81
  * such tokens.
  */
 const KNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
-/** Longer secrets are rejected: a token is a UUID or a value from the configuration. */
+/** Longer secrets are rejected: a token is a UUID, an assertion or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
 const DENY_ALL = compileAuthorizer([], { defaultPolicy: 'deny' })
@@ -208,6 +210,7 @@ export class TokenResolver {
   }
 
   #fromTables(secret: string): AclPermissions | undefined {
+    rejectForeignAssertion(secret, this.#options.datacenter)
     const { value, watch } = this.#find(secret)
     if (value === undefined) {
       if (secret === ANONYMOUS_SECRET) return this.#anonymousFallback(watch)
@@ -229,7 +232,7 @@ export class TokenResolver {
 
   #find(secret: string): { readonly value: LinkedToken | undefined; readonly watch: Watch } {
     return this.#options.state.read((tx) => {
-      const token = tx.aclTokens.bySecret(secret)
+      const token = findPresentedToken(tx, secret, this.#options.clock.wallMs())
       if (token === undefined) return undefined
       const links = expandTokenLinks(tx, token)
       return { token, ...links, missing: links.missing && replicatesFromPrimary(tx) }
@@ -353,7 +356,10 @@ export class TokenResolver {
       policiesForDatacenter(policies, this.#options.datacenter),
       preconditions,
     )
-    const expiresWallMs = token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime)
+    const expiresWallMs = Math.min(
+      token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime),
+      parseAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
+    )
     this.#resolved.delete(secret)
     this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
     const oldest = this.#resolved.size > MAX_RESOLVED_TOKENS ? this.#resolved.keys().next().value : undefined

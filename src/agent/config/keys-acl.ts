@@ -42,6 +42,11 @@ export const ACL_KEYS: KeyTable = {
     }),
     tokens: section('Tokens that the agent uses', {
       initial_management: used('string', 'Secret ID of the initial management token', { secret: true }),
+      local_management: used(
+        'string',
+        'Secret ID of a management token that is valid only in this datacenter, for administering a secondary that joins by invitation. Setting it enables token replication',
+        { secret: true },
+      ),
       replication: used('string', 'Token that a secondary uses to replicate from the primary', { secret: true }),
       default: used('string', 'Token used for requests without a token', { secret: true }),
       dns: used('string', 'Token used for DNS queries', { secret: true }),

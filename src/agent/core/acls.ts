@@ -3,7 +3,14 @@
  * expired tokens.
  */
 import { messageOf } from '#base'
-import { type AclPort, type DownPolicy, reapExpiredTokens, seedAcls } from '#endpoints'
+import {
+  type AclPort,
+  type DownPolicy,
+  MEMBER_CREDENTIAL,
+  reapExpiredTokens,
+  seedAcls,
+  storedReplicationSecret,
+} from '#endpoints'
 import type { Federation } from '#federation'
 import type { State } from '#state'
 import { type AgentTokens, consumeAclBootstrapResetFile } from '../agent-tokens.ts'
@@ -15,13 +22,16 @@ export interface AclPortDependencies {
   /** The recovery token from the data directory, or '' if there is none. */
   readonly recoveryToken: string
   readonly federation: Federation
+  readonly state: State
 }
 
 export function aclPort(
   { config, dataDir }: CoreOptions,
-  { tokens, recoveryToken, federation }: AclPortDependencies,
+  { tokens, recoveryToken, federation, state }: AclPortDependencies,
 ): AclPort {
   const { acl, datacenter } = config
+  const hasLocalManagement = acl.tokens['local_management'] !== undefined
+  const hasCredential = () => state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL)).value !== undefined
   return {
     enabled: acl.enabled,
     defaultPolicy: acl.defaultPolicy === 'deny' ? 'deny' : 'allow',
@@ -30,9 +40,12 @@ export function aclPort(
     tokenTtlMs: acl.tokenTtlMs,
     keyListPolicy: acl.enableKeyListPolicy,
     get replicatesTokens() {
-      return datacenter !== config.primaryDatacenter && acl.enableTokenReplication
+      return (
+        datacenter !== config.primaryDatacenter && (acl.enableTokenReplication || hasLocalManagement || hasCredential())
+      )
     },
-    replicationToken: () => tokens.get('replication'),
+    hasLocalManagement,
+    replicationToken: () => replicationSecret(state, tokens),
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]
       const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]
@@ -41,6 +54,11 @@ export function aclPort(
     takeBootstrapReset: () => consumeAclBootstrapResetFile(dataDir),
     replicationStatus: () => federation.aclReplicationStatus(acl.enabled),
   }
+}
+
+/** Returns the secret with which this datacenter calls the primary. A stored secret overrides the configured token. */
+export function replicationSecret(state: State, tokens: AgentTokens): string {
+  return state.read(storedReplicationSecret).value ?? tokens.get('replication')
 }
 
 const DOWN_POLICIES: readonly DownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache']
@@ -58,7 +76,14 @@ export async function startAcls(
   const primary = config.datacenter === config.primaryDatacenter
   const initialManagement = config.acl.tokens['initial_management'] ?? ''
   const log = logSink.logger('agent.acl')
-  const seed = () => seedAcls(state, dependencies, { primary, initialManagement })
+  const localManagement = config.acl.tokens['local_management'] ?? ''
+  const seed = async () => {
+    for (const name of await seedAcls(state, dependencies, { primary, initialManagement, localManagement })) {
+      log.warn('ignoring a configured token that `hanse federation rotate -compromised` has revoked', {
+        key: `acl.tokens.${name}`,
+      })
+    }
+  }
   await seed()
   // Write the built-in policies and tokens again after a snapshot restore, because the snapshot may have been taken
   // before ACLs were enabled in this datacenter.

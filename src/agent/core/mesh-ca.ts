@@ -6,6 +6,7 @@ import { CADriver } from '#ca'
 import type { Federation } from '#federation'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
+import { replicationSecret } from './acls.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Dependencies of the CA. A secondary datacenter's CA calls the primary through `federation`. */
@@ -23,7 +24,7 @@ export function createMeshCa(
 ): CADriver {
   const { datacenter, domain } = config
   const { state, tokens, federation } = parts
-  const replicationToken = () => tokens.get('replication')
+  const replicationToken = () => replicationSecret(state, tokens)
   const primary = federation.authority(replicationToken)
   return new CADriver(
     { datacenter, domain },

@@ -142,9 +142,13 @@ export async function listen(
           call.path === TRUST_BUNDLES_PATH ? bundles.serve(call) : serveSubscription(endpoints, call)
         serveGrpc(stream, serve, { remote, clock, log, metrics })
       },
-      snapshot: (stream) => {
+      snapshot: (stream, { peerNames, remote }) => {
         const { endpoints } = parts
-        if (endpoints) void serveSnapshot(endpoints.snapshots, stream, log)
+        const client = {
+          remoteAddress: remote.address,
+          callerDatacenter: datacenterOfCertificate(peerNames, config.domain),
+        }
+        if (endpoints) void serveSnapshot(endpoints.snapshots, stream, log, client)
         else stream.destroy()
       },
       packets: (stream) => {

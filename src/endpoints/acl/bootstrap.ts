@@ -27,6 +27,7 @@ import {
 import type { State } from '#state'
 import { callOperation, writeOperation } from '../operation.ts'
 import { evaluateAuthorizations } from './common.ts'
+import { LOCAL_MANAGEMENT_DESCRIPTION, seedManagementToken } from './configured-tokens.ts'
 
 export const bootstrapTokens = writeOperation({
   name: 'ACL.BootstrapTokens',
@@ -88,25 +89,31 @@ export const replicationStatus = callOperation({
 })
 
 /**
- * Creates the built-in policies, the anonymous token and the configured initial management token.
+ * Creates the built-in policies, the anonymous token and the configured management tokens.
  *
- * @param initialManagement - secret of the initial management token; empty for none
+ * @param options.initialManagement - secret of the initial management token; empty for none
+ * @param options.localManagement - secret of the local management token; empty for none
+ * @returns the names of the configured tokens that were not created because a rotation has revoked them
  */
 export async function seedAcls(
   state: State,
   dependencies: { clock: Clock; random: Random },
-  options: { primary: boolean; initialManagement: string },
-): Promise<void> {
+  options: { primary: boolean; initialManagement: string; localManagement?: string },
+): Promise<readonly string[]> {
   const createTime = timeText(dependencies.clock.wallMs())
-  await state.write((tx) => {
+  const { value } = await state.write((tx) => {
     for (const policy of builtinPolicies) if (tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy(policy)
     const anonymous = anonymousToken(createTime)
     if (tx.aclTokens.get(anonymous.AccessorID) === undefined) tx.putAclToken(anonymous)
-    const { initialManagement: secret } = options
-    if (!options.primary || secret === '' || tx.aclTokens.bySecret(secret) !== undefined) return
-    const accessor = uuid(dependencies.random)
-    tx.claimAclSecret(secret)
-    tx.putAclToken(managementToken({ accessor, secret, description: INITIAL_MANAGEMENT_DESCRIPTION, createTime }))
-    if (tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
+    const seed = (secret: string, description: string, local: boolean) =>
+      seedManagementToken(tx, { secret, description, createTime, local }, dependencies.random)
+    const initial = seed(options.primary ? options.initialManagement : '', INITIAL_MANAGEMENT_DESCRIPTION, false)
+    if (initial === 'created' && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
+    const local = seed(options.localManagement ?? '', LOCAL_MANAGEMENT_DESCRIPTION, true)
+    return [
+      ...(initial === 'barred' ? ['initial_management'] : []),
+      ...(local === 'barred' ? ['local_management'] : []),
+    ]
   })
+  return value
 }

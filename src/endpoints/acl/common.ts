@@ -17,6 +17,7 @@ import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
+import { findPresentedToken } from './presented-token.ts'
 
 /** Requires `acl:read`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
 export function requireAclRead(permissions: AclPermissions, { acl }: AuthorizationContext): void {
@@ -120,9 +121,9 @@ export function requireLocalTokens(context: CallContext): void {
   throw endpointError('INVALID_REQUEST', { text: 'Token replication is required for auth methods to function' })
 }
 
-/** Returns whether local tokens and logins are supported: in the primary, or in a secondary with token replication. */
+/** Returns whether local tokens and logins are supported: in the primary, or in a secondary that replicates tokens or will. */
 export function supportsLocalTokens({ datacenter, primaryDatacenter, acl }: CallContext): boolean {
-  return datacenter === primaryDatacenter || hasTokenReplication(acl)
+  return datacenter === primaryDatacenter || hasTokenReplication(acl) || acl.hasLocalManagement === true
 }
 
 /** A result that is computed for a single token, with its query metadata. */
@@ -141,7 +142,7 @@ export async function resolveTokenLinks(
   secret: string,
 ): Promise<PerTokenResult<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }>> {
   const { value, index } = state.read((tx) => {
-    const token = tx.aclTokens.bySecret(secret)
+    const token = findPresentedToken(tx, secret, clock.wallMs())
     return token === undefined || isExpired(token, clock.wallMs()) ? undefined : expandTokenLinks(tx, token)
   })
   const meta = { Index: Math.max(1, index), KnownLeader: true } as const

@@ -2,7 +2,8 @@
  * ACL.Token*: operations on ACL tokens. Global tokens are written in the primary datacenter, local tokens in their own
  * datacenter.
  *
- * A token's secret is redacted unless the client presents that secret or has `acl:write`.
+ * A token's secret is redacted unless the client presents that secret or has `acl:write`. An invited member gets no
+ * secret that it has not presented, and replicates hashed tokens (acl/token-keys.ts).
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
@@ -12,8 +13,10 @@ import {
   checkTokenDelete,
   EXPIRATION_BOUNDS,
   HIDDEN_SECRET,
+  hashedToken,
   isExpired,
   linksWithCurrentNames,
+  parseAssertion,
   prepareChangedToken,
   prepareClone,
   prepareNewToken,
@@ -45,8 +48,16 @@ import {
   storedAuthMethodName,
   supportsLocalTokens,
 } from './common.ts'
+import { findPresentedToken } from './presented-token.ts'
 
 const BY_SECRET = 'secret'
+
+/** Returns a token as clients see it. A hashed replica has no secret to show, and its verifier is not for clients. */
+function shown(tx: ReadTx, token: ACLToken, SecretID = token.SecretID || HIDDEN_SECRET): ACLToken {
+  return { ...withCurrentLinks(tx, token), SecretID, Verifier: null }
+}
+
+const seesSecrets = ({ allows, withholdsSecrets }: SharedPermissions): boolean => allows.aclWrite() && !withholdsSecrets
 
 /** Returns the token with the current names of its policies and roles. */
 function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
@@ -88,12 +99,15 @@ export const tokenRead = readOperation({
     if (args.TokenIDType !== BY_SECRET) checkLookupId('token', args.TokenID)
   },
   query(tx, args, context) {
-    const found = args.TokenIDType === BY_SECRET ? tx.aclTokens.bySecret(args.TokenID) : tx.aclTokens.get(args.TokenID)
+    const { TokenID } = args
+    const isBySecret = args.TokenIDType === BY_SECRET
+    const found = isBySecret ? findPresentedToken(tx, TokenID, context.wallMs()) : tx.aclTokens.get(TokenID)
     if (found === undefined || isExpired(found, context.wallMs())) {
       throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
     }
+    const presented = parseAssertion(TokenID) === undefined ? TokenID : HIDDEN_SECRET
     const result = {
-      Token: withCurrentLinks(tx, found),
+      Token: isBySecret ? shown(tx, found, presented) : shown(tx, found),
       SourceDatacenter: context.datacenter,
       SourceRoots: readSourceIdentity(tx),
     }
@@ -106,7 +120,7 @@ export const tokenRead = readOperation({
     })
   },
   filter(reply, permissions, args) {
-    if (args.TokenIDType === BY_SECRET || reply.Token === null || permissions.allows.aclWrite()) {
+    if (args.TokenIDType === BY_SECRET || reply.Token === null || seesSecrets(permissions)) {
       return { reply, filtered: false }
     }
     return { reply: { ...reply, Token: { ...reply.Token, SecretID: HIDDEN_SECRET }, Redacted: true }, filtered: false }
@@ -129,9 +143,14 @@ export const tokenList = readOperation({
       .filter(({ Local }) => both || Local === args.IncludeLocal)
       .filter((token) => matches(token, args) && !isExpired(token, context.wallMs()))
       .sort((a, b) => (a.SecretID < b.SecretID ? -1 : 1))
-    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(withCurrentLinks(tx, token))) })
+    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(shown(tx, token))) })
   },
-  filter: (reply, permissions) => withoutSecrets(reply, permissions),
+  filter(reply, permissions) {
+    if (!permissions.withholdsSecrets) return withoutSecrets(reply, permissions)
+    // The usual order is that of the secrets, which would reveal something about them.
+    const Tokens = globalTokens(reply.Tokens).sort((a, b) => (a.AccessorID < b.AccessorID ? -1 : 1))
+    return withoutSecrets({ ...reply, Tokens }, permissions)
+  },
 })
 
 type TokenConditions = Pick<ACLTokenListRequest, 'Policy' | 'Role' | 'AuthMethod' | 'ServiceName'>
@@ -164,17 +183,25 @@ export const tokenBatchRead = readOperation({
     return ACLTokenBatchResponse.of({ Tokens: living.map((token) => withCurrentLinks(tx, token)) })
   },
   filter(reply, permissions) {
+    if (permissions.member !== undefined || (permissions.withholdsSecrets && permissions.allows.aclWrite())) {
+      return { reply: { ...reply, Tokens: globalTokens(reply.Tokens).map(hashedToken) }, filtered: false }
+    }
     const kept = withoutSecrets(reply, permissions)
     return { ...kept, reply: { ...kept.reply, Redacted: kept.reply !== reply } }
   },
 })
 
+/** A datacenter's local tokens are none of another datacenter's business. */
+function globalTokens<T extends { readonly Local: boolean }>(tokens: readonly T[] | null): T[] {
+  return (tokens ?? []).filter(({ Local }) => !Local)
+}
+
 function withoutSecrets<T extends { readonly SecretID: string }, R extends { readonly Tokens: readonly T[] | null }>(
   reply: R,
   permissions: SharedPermissions,
 ): FilteredReply<R> {
-  if (permissions.allows.aclWrite() || (reply.Tokens ?? []).length === 0) return { reply, filtered: false }
-  const Tokens = reply.Tokens?.map((token) => ({ ...token, SecretID: HIDDEN_SECRET })) ?? null
+  if (seesSecrets(permissions) || (reply.Tokens ?? []).length === 0) return { reply, filtered: false }
+  const Tokens = reply.Tokens?.map((token) => ({ ...token, SecretID: HIDDEN_SECRET, Verifier: null })) ?? null
   return { reply: { ...reply, Tokens }, filtered: false }
 }
 
@@ -225,14 +252,14 @@ function tokenDependencies(context: CallContext) {
 async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): Promise<ACLToken> {
   const { value } = await state.write((tx) => {
     const token = make(tx)
-    tx.claimAclSecret(token.SecretID)
+    if (token.SecretID !== '') tx.claimAclSecret(token.SecretID)
     tx.putAclToken(token)
     return token
   })
   return (
     state.read((tx) => {
       const token = tx.aclTokens.get(value.AccessorID)
-      return token && withCurrentLinks(tx, token)
+      return token && shown(tx, token)
     }).value ?? value
   )
 }

@@ -24,6 +24,7 @@ type Permissions = AclPermissions | Promise<AclPermissions>
 /** Names the holder of some permissions. */
 export function auditActorOf(permissions: Permissions): AuditActor | Promise<AuditActor> {
   if (permissions instanceof Promise) return permissions.then(auditActorOf)
+  if (permissions.member !== undefined) return { member: permissions.member }
   return { accessor: permissions.accessor || undefined }
 }
 

@@ -9,16 +9,23 @@ import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '
 import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
 import { endpointError } from '../errors.ts'
 import type { SavedSnapshot } from './snapshot-call.ts'
-import type { Snapshots } from './snapshots.ts'
+import type { SnapshotOptions, Snapshots } from './snapshots.ts'
+
+type SnapshotClient = Omit<SnapshotOptions, 'datacenter' | 'token'>
 
 /** Serves one snapshot stream on the server port: reads the request, runs it, responds and closes. Never rejects. */
-export async function serveSnapshot(snapshots: Snapshots, stream: Duplex, log: Logger): Promise<void> {
+export async function serveSnapshot(
+  snapshots: Snapshots,
+  stream: Duplex,
+  log: Logger,
+  client: SnapshotClient = {},
+): Promise<void> {
   stream.on('error', () => {})
   const gone = new AbortController()
   stream.once('close', () => gone.abort(new Error('the client disconnected')))
   try {
     const { header, rest } = await readHeader(stream)
-    await respond(snapshots, stream, decode(SnapshotRequest, header), rest, gone.signal)
+    await respond(snapshots, stream, decode(SnapshotRequest, header), rest, { ...client, signal: gone.signal })
   } catch (error) {
     log.debug('snapshot call failed', { error: messageOf(error) })
     stream.destroy()
@@ -30,9 +37,9 @@ async function respond(
   stream: Duplex,
   { Op, Datacenter, Token }: SnapshotRequest,
   rest: AsyncIterable<Buffer>,
-  signal: AbortSignal,
+  client: SnapshotClient,
 ): Promise<void> {
-  const options = { datacenter: Datacenter, token: Token, signal }
+  const options = { datacenter: Datacenter, token: Token, ...client }
   let saved: SavedSnapshot | undefined
   let error = ''
   try {

@@ -45,7 +45,9 @@ export interface SnapshotsDependencies {
   /** Resolves a token's permissions after catching up with the store. @throws HanseError ACL_NOT_FOUND */
   readonly permissionsOf: (token: string) => Promise<AclPermissions>
   /** Returns the token to forward to another datacenter. */
-  readonly forwarded: (token: string) => string
+  readonly forwarded: (token: string, datacenter: string) => string
+  /** Rejects a request from a server of a datacenter that may not handle snapshots. @throws PERMISSION_REFUSED */
+  readonly admit: (callerDatacenter: string | undefined) => void
 }
 
 export interface SnapshotOptions {
@@ -78,6 +80,7 @@ export class Snapshots {
   }
 
   async #save(options: SnapshotOptions): Promise<SavedSnapshot> {
+    this.#dependencies.admit(options.callerDatacenter)
     const remote = this.#remoteRequest(options, SNAPSHOT_OP.save)
     if (remote !== undefined) return requestRemoteSnapshot(this.#dependencies.router, remote, options.signal)
     await this.#authorize(options)
@@ -140,6 +143,7 @@ export class Snapshots {
   }
 
   async #restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#dependencies.admit(options.callerDatacenter)
     const remote = this.#remoteRequest(options, SNAPSHOT_OP.restore)
     if (remote !== undefined) {
       await requestRemoteSnapshot(this.#dependencies.router, remote, options.signal, archive)
@@ -187,7 +191,7 @@ export class Snapshots {
   /** Returns the request to forward, or undefined if the target is this datacenter. */
   #remoteRequest({ datacenter, token }: SnapshotOptions, Op: number): SnapshotRequest | undefined {
     if (datacenter === '' || datacenter === this.#dependencies.datacenter) return undefined
-    return SnapshotRequest.of({ Datacenter: datacenter, Op, Token: this.#dependencies.forwarded(token) })
+    return SnapshotRequest.of({ Datacenter: datacenter, Op, Token: this.#dependencies.forwarded(token, datacenter) })
   }
 
   async #authorize({ token }: SnapshotOptions): Promise<void> {

@@ -7,9 +7,10 @@
  * Tokens are replicated on their own only while their linked policies and roles are up to date.
  */
 import { builtinPolicyById } from '#acl'
+import { tokenLookupHash } from '#base'
 import type { ACLPolicy, ACLPolicyListStub, ACLRole, ACLToken } from '#codec'
 import { endpointError } from '#endpoints'
-import type { ReadTx, State } from '#state'
+import type { ReadTx, State, WriteTx } from '#state'
 import { federationError } from '../errors.ts'
 import {
   type FullReadResult,
@@ -351,7 +352,7 @@ export class AclReplicaWriter {
     const taken = this.#dependencies.state.read((tx) => tokens.filter((token) => isTaken(tx, token))).value
     for (const token of taken) round.onUnreadable(token, federationError('ACCESSOR_TAKEN_HERE', {}))
     return toReplicaChanges(tokens, (tx, token) => {
-      if (!isTaken(tx, token)) tx.putAclToken(withoutPrimaryIndexes(token))
+      if (!isTaken(tx, token)) putTokenReplica(tx, token)
     })
   }
 
@@ -412,4 +413,14 @@ function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
 /** Returns a record without the primary's indexes, because the local commit sets them. */
 export function withoutPrimaryIndexes<T extends object>(record: T): T {
   return { ...record, CreateIndex: 0, ModifyIndex: 0 }
+}
+
+/**
+ * Stores a token's replica. A promoted primary has only the hashes of the older tokens, so a datacenter that knows such
+ * a token's secret keeps it.
+ */
+export function putTokenReplica(tx: WriteTx, token: ACLToken): void {
+  const SecretID = tx.aclTokens.get(token.AccessorID)?.SecretID ?? ''
+  const isKnown = SecretID !== '' && token.Verifier?.LookupHash === tokenLookupHash(SecretID)
+  tx.putAclToken(withoutPrimaryIndexes(isKnown ? { ...token, SecretID, Verifier: null } : token))
 }

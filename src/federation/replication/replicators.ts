@@ -11,12 +11,20 @@ import {
   ReplicationStatusReply,
   ReplicationStatusRequest,
 } from '#codec'
-import { type AclPort, type CallOperation, configEntry, type Endpoints, federationState } from '#endpoints'
+import {
+  type AclPort,
+  type CallOperation,
+  configEntry,
+  type Endpoints,
+  federationState,
+  storedReplicationSecret,
+} from '#endpoints'
 import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import { replicatedFederationStates } from '../gateways/federation-states.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
+import { watchState } from '../trust/reconcile.ts'
 import { AclReplicaWriter } from './acl-replica-writer.ts'
 import {
   aclReplicationStatus,
@@ -139,7 +147,9 @@ export class Replicators {
       this.resync()
     })
     const forgetPrimary = this.#onFollowed()
+    const forgetSecret = this.#onStoredSecret(endpoints)
     this.#unsubscribe = () => {
+      forgetSecret()
       forgetRestores()
       forgetPrimary()
     }
@@ -160,6 +170,21 @@ export class Replicators {
     replicate(replicatedPolicies(dependencies), audit)
     replicate(replicatedRoles(dependencies), audit)
     replicate(replicatedTokens(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies), audit)
+  }
+
+  /** Resyncs when the datacenter gets a new member credential or replication token. */
+  #onStoredSecret(endpoints: Endpoints): () => void {
+    const { state } = this.#dependencies
+    const { replicatesTokens } = endpoints.acl
+    let known = state.read(storedReplicationSecret).value
+    return watchState(state, storedReplicationSecret, (secret) => {
+      if (secret === known) return
+      known = secret
+      if (replicatesTokens === endpoints.acl.replicatesTokens) return this.resync()
+      // A datacenter that has just been converted replicates tokens from now on.
+      this.stop()
+      this.#startAll(endpoints)
+    })
   }
 
   /** Resyncs immediately when an operator accepts a primary. */

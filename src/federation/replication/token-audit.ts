@@ -21,6 +21,7 @@ import { federationError } from '../errors.ts'
 import {
   type AclReplicaWriter,
   MAX_ATOMIC_OBJECTS,
+  putTokenReplica,
   samePolicy,
   sameRole,
   sameToken,
@@ -126,7 +127,8 @@ export class TokenAudit {
     const { state, endpoints } = this.#dependencies
     // Verify the primary's identity first, because the requests carry token SecretIDs.
     await round.confirmPrimary()
-    const held = storedGlobalTokens(state)
+    // A hashed replica has no secret with which it could read itself.
+    const held = storedGlobalTokens(state).filter(({ SecretID }) => SecretID !== '')
     if (!(await this.#wereReplicated(held, round))) return
     const replicationToken = endpoints.acl.replicationToken()
     const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
@@ -250,7 +252,7 @@ export class TokenAudit {
       ...toReplicaChanges(policies, (tx, policy) => tx.putAclPolicy(withoutPrimaryIndexes(policy))),
       ...toReplicaChanges(roles, (tx, role) => tx.putAclRole(withoutPrimaryIndexes(role))),
       ...toReplicaChanges(tokens, (tx, token) => {
-        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(withoutPrimaryIndexes(token))
+        if (tx.aclTokens.get(token.AccessorID)?.Local === false) putTokenReplica(tx, token)
       }),
     ].sort((one, other) => one.record.ModifyIndex - other.record.ModifyIndex)
     updates.push(...toReplicaChanges(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))

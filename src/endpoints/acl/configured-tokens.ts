@@ -1,0 +1,31 @@
+/**
+ * The management tokens that a server's configuration defines: `acl.tokens.initial_management` and
+ * `acl.tokens.local_management`.
+ */
+import { managementToken, tokenHash } from '#acl'
+import { type Random, tokenLookupHash, uuid } from '#base'
+import type { ACLToken } from '#codec'
+import type { WriteTx } from '#state'
+
+export const LOCAL_MANAGEMENT_DESCRIPTION = 'Local Management Token'
+const BARRED_PREFIX = 'barred-token/'
+
+/** Keeps a revoked token from being created again by a server whose configuration still contains its secret. */
+export function barConfiguredToken(tx: WriteTx, { AccessorID, SecretID, Verifier }: ACLToken): void {
+  tx.putTrustSecret(BARRED_PREFIX + (Verifier?.LookupHash ?? tokenLookupHash(SecretID)), AccessorID)
+}
+
+/** Creates a configured management token, unless its secret is empty, in use or barred. */
+export function seedManagementToken(
+  tx: WriteTx,
+  token: { secret: string; description: string; createTime: string; local: boolean },
+  random: Random,
+): 'created' | 'barred' | 'unneeded' {
+  const { secret, local: Local } = token
+  if (secret === '' || tx.aclTokens.bySecret(secret) !== undefined) return 'unneeded'
+  if (tx.trustSecrets.get(BARRED_PREFIX + tokenLookupHash(secret)) !== undefined) return 'barred'
+  const made = { ...managementToken({ ...token, accessor: uuid(random) }), Local }
+  tx.claimAclSecret(secret)
+  tx.putAclToken({ ...made, Hash: tokenHash(made) })
+  return 'created'
+}

@@ -1,0 +1,159 @@
+/**
+ * Limits what a member writes in the primary with its credential: policies and roles that apply only in the member,
+ * and the config entries of the services that it was granted.
+ *
+ * The limits apply to the records that a transaction changes and not to the request. So they hold for every form of
+ * request, such as an intention that is addressed by its ID, and a write that changes nothing always succeeds.
+ */
+import { aclError } from '#acl'
+import { foldCase, isWildcardName, wildcardNamespace } from '#base'
+import { activeMember, activeMembers } from '#ca'
+import { type ACLPolicy, type ACLRole, type ConfigEntry, configEntryName } from '#codec'
+import { entryKind } from '#mesh'
+import type { ReadTx, WriteTx } from '#state'
+import type { CallState } from '../acl-preconditions.ts'
+
+/** Maximum number of policies, and of roles, that one member may have. Every datacenter stores them. */
+export const MAX_MEMBER_ACL_OBJECTS = 512
+/** A member may not add a config entry once this many entries match its grant. */
+export const MAX_MEMBER_CONFIG_ENTRIES = 8192
+
+const refusal = (reason: string) => aclError('PERMISSION_REFUSED', { reason })
+
+/** Wraps the state so that a transaction fails if it changes a record that is not the member's to change. */
+export function limitedToMember(state: CallState, member: string): CallState {
+  return {
+    read: (query) => state.read(query),
+    write: (work, options) => state.write((tx) => work(limitedTransaction(tx, member)), options),
+    consistent: () => state.consistent(),
+    get index() {
+      return state.index
+    },
+  }
+}
+
+function limitedTransaction(tx: WriteTx, member: string): WriteTx {
+  /** Makes a write, and checks the record's old and new versions if they differ. */
+  const checked = <T>(
+    before: T | undefined,
+    after: T | undefined,
+    write: () => boolean,
+    limits: Limits<T>,
+  ): boolean => {
+    if (!write()) return false
+    for (const version of [before, after]) if (version !== undefined) limits.check(tx, member, version)
+    if (before === undefined) limits.checkCount(tx, member)
+    return true
+  }
+  return {
+    ...tx,
+    putAclPolicy: (policy) => checked(tx.aclPolicies.get(policy.ID), policy, () => tx.putAclPolicy(policy), POLICIES),
+    deleteAclPolicy: (id) => checked(tx.aclPolicies.get(id), undefined, () => tx.deleteAclPolicy(id), POLICIES),
+    putAclRole: (role) => checked(tx.aclRoles.get(role.ID), role, () => tx.putAclRole(role), ROLES),
+    deleteAclRole: (id) => checked(tx.aclRoles.get(id), undefined, () => tx.deleteAclRole(id), ROLES),
+    putConfigEntry: (entry) =>
+      checked(tx.configEntries.get(entry.Kind, configEntryName(entry)), entry, () => tx.putConfigEntry(entry), ENTRIES),
+    deleteConfigEntry: (kind, name) =>
+      checked(tx.configEntries.get(kind, name), undefined, () => tx.deleteConfigEntry(kind, name), ENTRIES),
+  }
+}
+
+/** The limits for one type of record. Both functions throw PERMISSION_REFUSED. */
+interface Limits<T> {
+  check(tx: ReadTx, member: string, record: T): void
+  checkCount(tx: ReadTx, member: string): void
+}
+
+/** Whether a name ends in `-<member>`. With the members "east" and "us-east", "web-us-east" is the latter's. */
+function isNamedAfter(tx: ReadTx, member: string, name: string): boolean {
+  const endsIn = (datacenter: string) => foldCase(name).endsWith(`-${foldCase(datacenter)}`)
+  const others = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
+  return endsIn(member) && !others.some((other) => other.length > member.length && endsIn(other))
+}
+
+const isOnly = (member: string, datacenters: readonly string[] | null): boolean =>
+  datacenters !== null && datacenters.length > 0 && datacenters.every((each) => foldCase(each) === foldCase(member))
+
+function ownsPolicy(tx: ReadTx, member: string, { Name, Datacenters }: ACLPolicy): boolean {
+  return isOnly(member, Datacenters) && isNamedAfter(tx, member, Name)
+}
+
+function ownsRole(tx: ReadTx, member: string, role: ACLRole): boolean {
+  // A link to a deleted policy grants nothing.
+  const policies = (role.Policies ?? []).flatMap(({ ID }) => tx.aclPolicies.get(ID) ?? [])
+  const scoped = [...policies, ...(role.ServiceIdentities ?? []), ...(role.TemplatedPolicies ?? [])]
+  return (
+    isNamedAfter(tx, member, role.Name) &&
+    scoped.every(({ Datacenters }) => isOnly(member, Datacenters)) &&
+    (role.NodeIdentities ?? []).every(({ Datacenter }) => isOnly(member, [Datacenter]))
+  )
+}
+
+function checkCount(member: string, count: number, limit: number, what: string): void {
+  if (count > limit) throw refusal(`"${member}" may have at most ${limit} ${what} in the primary datacenter`)
+}
+
+const POLICIES: Limits<ACLPolicy> = {
+  check(tx, member, policy) {
+    if (ownsPolicy(tx, member, policy)) return
+    throw refusal(
+      `a local token of "${member}" may not change the policy "${policy.Name}": it may change only policies whose names end in "-${member}" and that are valid only in "${member}" (-valid-datacenter ${member})`,
+    )
+  },
+  checkCount(tx, member) {
+    const owned = tx.aclPolicies.all().filter((policy) => ownsPolicy(tx, member, policy))
+    checkCount(member, owned.length, MAX_MEMBER_ACL_OBJECTS, 'policies')
+  },
+}
+
+const ROLES: Limits<ACLRole> = {
+  check(tx, member, role) {
+    if (ownsRole(tx, member, role)) return
+    throw refusal(
+      `a local token of "${member}" may not change the role "${role.Name}": it may change only roles whose names end in "-${member}" and whose policies and identities are valid only in "${member}"`,
+    )
+  },
+  checkCount(tx, member) {
+    const owned = tx.aclRoles.all().filter((role) => ownsRole(tx, member, role))
+    checkCount(member, owned.length, MAX_MEMBER_ACL_OBJECTS, 'roles')
+  },
+}
+
+/** Whether a member was granted every service that a name denotes. `default_*` covers the unqualified names. */
+function isGranted(tx: ReadTx, member: string, name: string): boolean {
+  const isUnbounded = name === '*' || wildcardNamespace(name) === 'default'
+  const start = isUnbounded ? '' : foldCase(isWildcardName(name) ? name.slice(0, -1) : name)
+  const prefixes = activeMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
+  return prefixes.some((prefix) => start.startsWith(foldCase(prefix)))
+}
+
+const ENTRIES: Limits<ConfigEntry> = {
+  check(tx, member, entry) {
+    const name = configEntryName(entry)
+    const denied = `a local token of "${member}" may not change ${entry.Kind} "${name}"`
+    const { write, referencedServices } = entryKind(entry.Kind)
+    if (write === 'mesh') {
+      throw refusal(
+        `${denied}, which affects the whole mesh: write it in the primary datacenter, because \`hanse federation grant\` covers only the entries of services`,
+      )
+    }
+    // A route to another service would let the member send requests there with the identity of this service's callers.
+    const missing = [name, ...(referencedServices?.(entry) ?? [])].find((each) => each && !isGranted(tx, member, each))
+    if (missing !== undefined) {
+      throw refusal(
+        `${denied}: the service "${missing}" has not been granted to "${member}" with \`hanse federation grant\` in the primary datacenter`,
+      )
+    }
+    // A destination claims addresses outside the mesh, and an extension can patch the proxies of the service's callers.
+    const isFarReaching = entry.Kind === 'service-defaults' && (entry.Destination || entry.EnvoyExtensions?.length)
+    if (isFarReaching && !isGranted(tx, member, '*')) {
+      throw refusal(
+        `${denied}: Destination and EnvoyExtensions affect other services, so they need \`hanse federation grant\` for every service`,
+      )
+    }
+  },
+  checkCount(tx, member) {
+    const granted = tx.configEntries.all().filter((entry) => isGranted(tx, member, configEntryName(entry)))
+    checkCount(member, granted.length, MAX_MEMBER_CONFIG_ENTRIES, 'config entries')
+  },
+}
