@@ -321,6 +321,18 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       CATALOG_READ,
       'index',
     ],
+    'GET /v1/internal/kubernetes-secrets': [
+      "Reads the step of the rotation, and the controller's latest check of its Secrets.",
+      'operator:read',
+    ],
+    'PUT /v1/internal/kubernetes-secrets': [
+      "Stores the controller's check of its Secrets. From then on, rotations wait for the controller.",
+      'operator:write',
+    ],
+    'DELETE /v1/internal/kubernetes-secrets': [
+      'Stops rotations from waiting for a controller that no longer exists.',
+      'operator:write',
+    ],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller has published.',
       'mesh:read',

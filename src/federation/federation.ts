@@ -22,6 +22,7 @@ import { Diagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
 import type { FederationProblem, FederationStatus } from './status/status.ts'
 import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
+import { addSecretsCheck } from './trust/kubernetes/secrets-check.ts'
 import { TrustCore } from './trust/trust-core.ts'
 import type { LocalServers } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
@@ -123,6 +124,7 @@ export class Federation {
         log: dependencies.log.named('trust'),
       },
     )
+    addSecretsCheck(this.trust)
     this.#replicators = new Replicators(options, {
       ...dependencies,
       identity: this.identity,

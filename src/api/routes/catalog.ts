@@ -33,6 +33,7 @@ import {
   serviceWithWanAddress,
   translatesWanAddresses,
 } from '../wan-addresses.ts'
+import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
 
@@ -54,6 +55,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
+    kubernetesSecretsRoute(context),
   ]
 }
 

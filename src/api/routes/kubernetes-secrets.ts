@@ -1,0 +1,29 @@
+/**
+ * /v1/internal/kubernetes-secrets: whether the controller's Secrets have kept up with a rotation.
+ */
+import { SecretsCheck, SecretsCheckRequest, SecretsStatus, SecretsStatusRequest } from '#codec'
+import { secretsCheckOperation, secretsStatusOperation } from '#federation'
+import { decodeBody } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { call, type Route } from '../http/route.ts'
+import type { RouteContext } from './read-route.ts'
+
+const MAX_CHECK_BYTES = 16 * 1024
+const BODY = { type: 'structs.SecretsCheck', path: '' }
+
+export function kubernetesSecretsRoute({ endpoints }: RouteContext): Route {
+  const GET = call(async (request) => {
+    const status = await endpoints.call(secretsStatusOperation, SecretsStatusRequest.of(), request)
+    return jsonResponse(SecretsStatus.toJson(status), request.pretty)
+  })
+  const PUT = call(async (request) => {
+    const check = decodeBody(SecretsCheck, await request.body(MAX_CHECK_BYTES), BODY)
+    await endpoints.call(secretsCheckOperation, SecretsCheckRequest.of(check), request)
+    return jsonResponse(true, request.pretty)
+  })
+  const DELETE = call(async (request) => {
+    await endpoints.call(secretsCheckOperation, SecretsCheckRequest.of({ Forget: true }), request)
+    return jsonResponse(true, request.pretty)
+  })
+  return { pattern: '/v1/internal/kubernetes-secrets', methods: { GET, PUT, DELETE }, rejectsParams: 'nothing' }
+}

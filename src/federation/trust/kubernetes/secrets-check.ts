@@ -1,0 +1,81 @@
+/**
+ * Makes a rotation wait for this datacenter's Kubernetes controller, because a pod that starts from an outdated Secret
+ * needs the old material.
+ *
+ * The controller acknowledges each step. Once a controller has sent a check, a step that it has not acknowledged counts
+ * as stale, so a rotation cannot outrun a controller that is slow or down.
+ */
+import {
+  Empty,
+  type FederationTrust,
+  SecretsCheck,
+  SecretsCheckRequest,
+  SecretsStatus,
+  SecretsStatusRequest,
+} from '#codec'
+import type { CallOperation } from '#endpoints'
+import type { ReadTx } from '#state'
+import { runningRotation } from '../rotation/rotation-record.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { secretsCheckError } from './errors.ts'
+
+/** The name of the trust secret that stores the check. That table is local to the datacenter. */
+const CHECK = 'kubernetes-secrets-check'
+const MAX_STALE_SECRETS = 16
+/** The primary rejects a report with a longer name. */
+const MAX_TEXT_LENGTH = 256
+const UNCHECKED = 'the controller has not checked them yet (see `hanse k8s status`)'
+
+function stepOf(trust: FederationTrust | undefined): string {
+  const rotation = runningRotation(trust)
+  return rotation === undefined ? '' : `${rotation.ID}/${rotation.Done}`
+}
+
+function statusOf(tx: ReadTx): SecretsStatus {
+  const trust = tx.federationTrust()
+  const stored = tx.trustSecrets.get(CHECK)
+  return SecretsStatus.of({
+    Rotation: trust?.Rotation ?? null,
+    Step: stepOf(trust),
+    Check: stored === undefined ? null : SecretsCheck.fromJson(JSON.parse(stored), '', { unknownKeys: 'skip' }),
+  })
+}
+
+function staleSecrets({ Step, Check }: SecretsStatus): readonly string[] {
+  if (Check === null || Step === '') return []
+  return Check.Step === Step ? (Check.StaleSecrets ?? []) : [UNCHECKED]
+}
+
+export const secretsStatusOperation: CallOperation<SecretsStatusRequest, SecretsStatus> = {
+  name: 'Federation.SecretsStatus',
+  access: 'call',
+  args: SecretsStatusRequest,
+  reply: SecretsStatus,
+  scope: 'here',
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
+  run: async ({ state }) => state.read(statusOf).value,
+}
+
+export const secretsCheckOperation: CallOperation<SecretsCheckRequest, Empty> = {
+  name: 'Federation.SecretsCheck',
+  access: 'write',
+  args: SecretsCheckRequest,
+  reply: Empty,
+  scope: 'here',
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
+  async run({ state }, { Step, StaleSecrets, Forget }) {
+    const stale = StaleSecrets ?? []
+    const isInvalid = (text: string) => text.length > MAX_TEXT_LENGTH || /\p{Cc}/u.test(text)
+    if (stale.length > MAX_STALE_SECRETS || [Step, ...stale].some(isInvalid))
+      throw secretsCheckError('SECRETS_CHECK_INVALID', { secrets: MAX_STALE_SECRETS, length: MAX_TEXT_LENGTH })
+    const text = JSON.stringify(SecretsCheck.toJson({ Step, StaleSecrets: stale }))
+    await state.write((tx) => (Forget ? tx.deleteTrustSecret(CHECK) : tx.putTrustSecret(CHECK, text)))
+    return Empty.of()
+  },
+}
+
+/** Registers the operations, and adds the stale Secrets to this datacenter's reports. */
+export function addSecretsCheck(core: TrustCore): void {
+  core.addOperations(secretsStatusOperation, secretsCheckOperation)
+  core.contributeStaleSecrets(() => staleSecrets(core.dependencies.state.read(statusOf).value))
+}
