@@ -75,6 +75,11 @@ global:
       # Key in that Secret. Defaults to "tls.key". (type: string)
       secretKey: null
 
+  # Primary only. Your own CA for the certificates of services. Renewals need no restart.
+  meshCA:
+    # Name of a Secret with the keys "tls.crt" and "tls.key", such as one from cert-manager. (type: string)
+    secretName: null
+
   gossipEncryption:
     # Generate a gossip encryption key.
     autoGenerate: false
@@ -94,7 +99,7 @@ global:
       secretKey: null
     # Primary only. Create the token that secondaries use to replicate ACLs, and add it to the federation secret.
     createReplicationToken: false
-    # Secondaries only. The ACL replication token.
+    # Secondaries that join with the federation secret only. The ACL replication token.
     replicationToken:
       # Name of the Secret that holds the replication token. (type: string)
       secretName: null
@@ -106,11 +111,23 @@ global:
     enabled: false
     # Primary only. Maintain the Secret "<name>-federation", which contains everything a secondary needs to join.
     createFederationSecret: false
-    # Secondaries only. Name of the primary datacenter. (type: string)
+    # Secondaries only. Join with an invitation from "hanse federation invite" instead of the federation secret. In an installed secondary,
+    # this converts the datacenter. Implies global.federation.enabled, global.tls.enabled and meshGateway.enabled.
+    invitation:
+      # Name of the Secret that holds the invitation. (type: string)
+      secretName: null
+      # Key in that Secret. Defaults to "invitation". (type: string)
+      secretKey: null
+    # Primary only. Your own CA for the certificates that servers present to other datacenters. Renewals need no restart.
+    serverCA:
+      # Name of a Secret with the keys "tls.crt" and "tls.key", such as one from cert-manager. (type: string)
+      secretName: null
+    # Secondaries only. Name of the primary datacenter. Not needed with an invitation. (type: string)
     primaryDatacenter: null
     # Secondaries only. Addresses (host:port) of the primary's mesh gateways, if no federation secret provides them.
     primaryGateways: []
-    # Secondaries with ACLs only. URL of this cluster's Kubernetes API server. Must be reachable from the primary's pods. (type: string)
+    # Secondaries with ACLs that join with the federation secret only. URL of this cluster's Kubernetes API server. Must be reachable from
+    # the primary's pods. (type: string)
     k8sAuthMethodHost: null
 
   peering:

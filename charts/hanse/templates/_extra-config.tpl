@@ -37,7 +37,10 @@ data_dir or datacenter there would move the servers' data on upgrade.
 {{- $flags := list "node_name" "bind_addr" "client_addr" "advertise_addr" -}}
 {{- if gt (int .Values.server.replicas) 1 -}}{{- $flags = append $flags "store.etcd.advertise_host" -}}{{- end -}}
 {{- if include "hanse.gossipSecret" . -}}{{- $flags = append $flags "encrypt" -}}{{- end -}}
-{{- if and .Values.global.acls.manageSystemACLs (include "hanse.secondary" .) -}}{{- $flags = concat $flags (list "acl.tokens.agent" "acl.tokens.replication") -}}{{- end -}}
+{{- if and .Values.global.acls.manageSystemACLs (include "hanse.secondary" .) -}}
+{{- $flags = append $flags (ternary "acl.tokens.agent" "acl.tokens.local_management" (empty .Values.global.federation.invitation.secretName)) -}}
+{{- if .Values.global.acls.replicationToken.secretName -}}{{- $flags = append $flags "acl.tokens.replication" -}}{{- end -}}
+{{- end -}}
 {{- /* Each of these settings applies only if the setting that it maps to is unset. */ -}}
 {{- $yieldsTo := dict "ui" "ui_config.enabled" "ca_file" "tls.defaults.ca_file" "cert_file" "tls.defaults.cert_file" "key_file" "tls.defaults.key_file"
       "verify_outgoing" "tls.defaults.verify_outgoing" "verify_incoming_rpc" "tls.internal_rpc.verify_incoming"

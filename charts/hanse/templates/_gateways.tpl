@@ -297,7 +297,9 @@ spec:
         release: {{ $root.Release.Name }}
         component: {{ $kind }}
         gateway: {{ $gateway.name }}
-      {{- with include "hanse.gatewayAnnotations" (list $gateway.annotations $defaults.annotations $root) }}
+      {{- /* A conversion restarts terminating gateways, because their old tokens would not cover services that are linked later. */}}
+      {{- $joinedBy := ternary (dict "hanse/joined-by" "invitation") dict (and $isTerminating (not (empty $root.Values.global.federation.invitation.secretName))) }}
+      {{- with include "hanse.gatewayAnnotations" (list $gateway.annotations $defaults.annotations $joinedBy $root) }}
       {{- . | nindent 6 }}
       {{- end }}
     spec:

@@ -64,7 +64,8 @@ The Hanse image. The default replaces a Consul image from values written for Con
 {{/* Whether this datacenter is a secondary. */}}
 {{- define "hanse.secondary" -}}
 {{- $primary := .Values.global.federation.primaryDatacenter -}}
-{{- if .Values.global.federation.enabled -}}
+{{- if .Values.global.federation.invitation.secretName -}}true
+{{- else if .Values.global.federation.enabled -}}
 {{- if $primary -}}{{- if ne $primary .Values.global.datacenter -}}true{{- end -}}{{- else if include "hanse.hasFederationSecret" . -}}true{{- end -}}
 {{- end -}}
 {{- end -}}
@@ -195,7 +196,9 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- $inject := .Values.connectInject -}}
 {{- $showsMetrics := $inject.metrics.defaultEnabled -}}
 {{- if eq (toString $showsMetrics) "-" -}}{{- $showsMetrics = .Values.global.metrics.enabled -}}{{- end -}}
-{{- dict "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
+{{- $invitation := .Values.global.federation.invitation -}}
+{{- dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
+    "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
       "enabled" $inject.enabled "byDefault" $inject.default
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces
       "qualifiedNames" (eq (include "hanse.qualifiedNames" .) "true") "nameMigration" (default "" $inject.consulNamespaces.migration)

@@ -141,7 +141,8 @@ defaults from the previously installed chart.
 */}}
 {{- define "hanse.newValues" -}}
 {
-  "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"}},
+  "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
+    "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
   "server": {"exposeService": {"nodePort": {}}}, "ui": {"service": {"enabled": true, "nodePort": {}}},
   "meshGateway": {"proxy": "Envoy"}, "controller": {"webhookPort": 9443},
   "ingressGateways": {
@@ -197,14 +198,17 @@ defaults from the previously installed chart.
 {{- end -}}
 
 {{/*
-Normalizes the values in place: coerces types, lowercases datacenter names as the servers do, and takes the primary datacenter from
-server.extraConfig if it is set only there. Every template calls this first.
+Normalizes the values in place: coerces types, lowercases datacenter names as the servers do, enables what an invitation implies, and takes
+the primary datacenter from server.extraConfig if it is set only there. Every template calls this first.
 */}}
 {{- define "hanse.normalizeValues" -}}
 {{- if not (include "hanse.keys" . | fromJson).refused -}}
 {{- $global := .Values.global -}}{{- $federation := $global.federation -}}
 {{- if not $global.name -}}{{- $_ := set $global "name" .Values.fullnameOverride -}}{{- end -}}
 {{- if $global.bootstrapACLs -}}{{- $_ := set $global.acls "manageSystemACLs" true -}}{{- end -}}
+{{- if $federation.invitation.secretName -}}
+{{- range $section := list $federation $global.tls .Values.meshGateway -}}{{- $_ := set $section "enabled" true -}}{{- end -}}
+{{- end -}}
 {{- $_ := set $global "datacenter" (lower $global.datacenter) -}}
 {{- $named := include "hanse.primaryInExtraConfig" . -}}
 {{- if $federation.primaryDatacenter -}}{{- $_ := set $federation "primaryDatacenter" (lower $federation.primaryDatacenter) -}}
@@ -228,7 +232,12 @@ server.extraConfig if it is set only there. Every template calls this first.
 {{- end -}}
 {{- if and $federation.createFederationSecret (not $federation.enabled) -}}{{- $errors = append $errors "global.federation.createFederationSecret requires global.federation.enabled" -}}{{- end -}}
 {{- if and $federation.createFederationSecret $global.acls.manageSystemACLs (not $global.acls.createReplicationToken) -}}{{- $errors = append $errors "global.federation.createFederationSecret requires global.acls.createReplicationToken when global.acls.manageSystemACLs is enabled: secondaries use that token to replicate ACLs" -}}{{- end -}}
-{{- if include "hanse.secondary" . -}}
+{{- if and $federation.serverCA.secretName (not $federation.enabled) -}}{{- $errors = append $errors "global.federation.serverCA requires global.federation.enabled" -}}{{- end -}}
+{{- if and $federation.invitation.secretKey (not $federation.invitation.secretName) -}}{{- $errors = append $errors "global.federation.invitation.secretKey requires secretName" -}}{{- end -}}
+{{- if $federation.invitation.secretName -}}
+{{- if $federation.createFederationSecret -}}{{- $errors = append $errors "global.federation.createFederationSecret is only valid in the primary, but global.federation.invitation makes this datacenter a secondary" -}}{{- end -}}
+{{- if eq (toString $federation.primaryDatacenter) $global.datacenter -}}{{- $errors = append $errors (printf "global.federation.invitation makes this datacenter a secondary, but global.federation.primaryDatacenter is its own name, %q" $global.datacenter) -}}{{- end -}}
+{{- else if include "hanse.secondary" . -}}
 {{- if $federation.createFederationSecret -}}{{- $errors = append $errors "global.federation.createFederationSecret is only valid in the primary, but global.federation.primaryDatacenter names another datacenter" -}}{{- end -}}
 {{- if not (and $global.tls.caCert.secretName $global.tls.caKey.secretName) -}}{{- $errors = append $errors "a secondary requires global.tls.caCert and global.tls.caKey: point them to the primary's CA in the federation secret" -}}{{- end -}}
 {{- if $global.acls.manageSystemACLs -}}
@@ -239,7 +248,7 @@ server.extraConfig if it is set only there. Every template calls this first.
 {{- end -}}
 {{- if include "hanse.hasFederationSecret" . -}}
 {{- if not (include "hanse.secondary" .) -}}{{- $errors = append $errors (printf "server.extraVolumes loads a federation secret, which only secondaries use, but this datacenter is configured as the primary: global.datacenter is %q, global.federation.primaryDatacenter is %q; give each datacenter a unique name" $global.datacenter (default "" $federation.primaryDatacenter)) -}}
-{{- else if not $federation.primaryDatacenter -}}{{- $errors = append $errors "server.extraVolumes loads a federation secret, so this datacenter is a secondary: set global.federation.primaryDatacenter to the name of the primary" -}}{{- end -}}
+{{- else if not (or $federation.primaryDatacenter $federation.invitation.secretName) -}}{{- $errors = append $errors "server.extraVolumes loads a federation secret, so this datacenter is a secondary: set global.federation.primaryDatacenter to the name of the primary" -}}{{- end -}}
 {{- end -}}
 {{- if and $global.gossipEncryption.autoGenerate $global.gossipEncryption.secretName -}}{{- $errors = append $errors "global.gossipEncryption: autoGenerate and secretName are mutually exclusive" -}}{{- end -}}
 {{- if and $global.gossipEncryption.secretName (not $global.gossipEncryption.secretKey) -}}{{- $errors = append $errors "global.gossipEncryption.secretName requires secretKey" -}}{{- end -}}

@@ -33,6 +33,9 @@ data:
           "ports" (dict "dns" 8600 "http" (ternary -1 8500 (and $global.tls.enabled $global.tls.httpsOnly)) "https" (ternary 8501 -1 $global.tls.enabled)
             "grpc" (ternary -1 8502 $global.tls.enabled) "grpc_tls" (ternary 8502 -1 $global.tls.enabled))
     }}
+    {{- if $global.meshCA.secretName }}
+    {{- $_ := set $config "connect" (dict "enabled" true "ca_cert_file" "/consul/tls/mesh-ca/tls.crt" "ca_key_file" "/consul/tls/mesh-ca/tls.key") }}
+    {{- end }}
     {{- if gt $replicas 1 }}{{- $_ := set $config "retry_join" $join }}{{- end }}
     {{- if and $global.metrics.enabled $global.metrics.enableAgentMetrics }}
     {{- $_ := set $config "telemetry" (dict "prometheus_retention_time" $global.metrics.agentMetricsRetentionTime) }}
@@ -59,6 +62,15 @@ data:
   {{- if $global.federation.enabled }}
   federation-config.json: |
     {{- $federation := dict "connect" (dict "enabled" true "enable_mesh_gateway_wan_federation" true) "primary_datacenter" ($global.federation.primaryDatacenter | default $global.datacenter) }}
+    {{- $trust := dict }}
+    {{- if $global.federation.invitation.secretName }}
+    {{- $_ := set $trust "invitation_file" "/consul/secrets/invitation/invitation" }}
+    {{- if not $global.federation.primaryDatacenter }}{{- $_ := unset $federation "primary_datacenter" }}{{- end }}
+    {{- end }}
+    {{- if $global.federation.serverCA.secretName }}
+    {{- $_ := set $trust "server_ca" (dict "cert_file" "/consul/tls/server-ca/tls.crt" "key_file" "/consul/tls/server-ca/tls.key") }}
+    {{- end }}
+    {{- with $trust }}{{- $_ := set $federation "federation" . }}{{- end }}
     {{- with $global.federation.primaryGateways }}{{- $_ := set $federation "primary_gateways" . }}{{- end }}
     {{- toPrettyJson $federation | nindent 4 }}
   {{- end }}

@@ -6,7 +6,11 @@
 {{- $gossip := include "hanse.gossipSecret" . }}
 {{- $exposed := .Values.server.exposeGossipAndRPCPorts }}
 {{- $certificates := include "hanse.serverCertificates" . }}
-{{- $replicatesAcls := and $global.acls.manageSystemACLs $secondary }}
+{{- $invitation := $global.federation.invitation }}
+{{- /* A converted secondary replicates with its token until the servers have redeemed the invitation. */}}
+{{- $replicatesAcls := and $global.acls.manageSystemACLs $secondary $global.acls.replicationToken.secretName }}
+{{- $localManagement := and $global.acls.manageSystemACLs $invitation.secretName }}
+{{- $ownCAs := dict "server-ca" $global.federation.serverCA.secretName "mesh-ca" $global.meshCA.secretName }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -152,6 +156,28 @@ spec:
             items:
               - { key: {{ $global.acls.replicationToken.secretKey | default "token" }}, path: token }
         {{- end }}
+        {{- if $invitation.secretName }}
+        - name: invitation
+          secret:
+            secretName: {{ $invitation.secretName }}
+            defaultMode: 0440
+            items:
+              - { key: {{ $invitation.secretKey | default "invitation" }}, path: invitation }
+        {{- end }}
+        {{- if $localManagement }}
+        - name: local-management-token
+          secret:
+            secretName: {{ $name }}-local-management-acl-token
+            defaultMode: 0440
+        {{- end }}
+        {{- range $ca, $secret := $ownCAs }}
+        {{- if $secret }}
+        - name: {{ $ca }}
+          secret:
+            secretName: {{ $secret }}
+            defaultMode: 0440
+        {{- end }}
+        {{- end }}
         {{- range .Values.server.extraVolumes }}
         - name: userconfig-{{ .name }}
           {{- include "hanse.extraVolume" . | nindent 10 }}
@@ -195,8 +221,13 @@ spec:
             - -value-file=encrypt=/consul/secrets/gossip/key
             {{- end }}
             {{- if $replicatesAcls }}
+            {{- if not $localManagement }}
             - -value-file=acl.tokens.agent=/consul/secrets/replication/token
+            {{- end }}
             - -value-file=acl.tokens.replication=/consul/secrets/replication/token
+            {{- end }}
+            {{- if $localManagement }}
+            - -value-file=acl.tokens.local_management=/consul/secrets/local-management/token
             {{- end }}
             {{- range .Values.server.extraVolumes }}
             {{- if eq (toString .load) "true" }}
@@ -216,6 +247,17 @@ spec:
             {{- end }}
             {{- if $replicatesAcls }}
             - { name: replication-token, mountPath: /consul/secrets/replication, readOnly: true }
+            {{- end }}
+            {{- if $invitation.secretName }}
+            - { name: invitation, mountPath: /consul/secrets/invitation, readOnly: true }
+            {{- end }}
+            {{- if $localManagement }}
+            - { name: local-management-token, mountPath: /consul/secrets/local-management, readOnly: true }
+            {{- end }}
+            {{- range $ca, $secret := $ownCAs }}
+            {{- if $secret }}
+            - { name: {{ $ca }}, mountPath: /consul/tls/{{ $ca }}, readOnly: true }
+            {{- end }}
             {{- end }}
             {{- range .Values.server.extraVolumes }}
             - { name: userconfig-{{ .name }}, mountPath: /consul/userconfig/{{ .name }}, readOnly: true }
