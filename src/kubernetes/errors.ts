@@ -223,6 +223,20 @@ export const kubernetesError = errorTable({
     message: ({ secret }: { secret: string }) => `Cannot update Secret "${secret}": the controller did not create it`,
     hint: () => 'delete the Secret, or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
+  SECRETS_STALE: {
+    status: 409,
+    message: ({ names }: { names: readonly string[] }) =>
+      `A rotation has replaced a key or token in Secret "${names.join('", "')}", which the controller does not manage`,
+    hint: () =>
+      'update the Secret at its source, as docs/kubernetes/trust.md describes, or let the controller adopt it by adding the label managed-by=consul-k8s',
+  },
+  REPLICATION_TOKEN_REVOKED: {
+    status: 409,
+    message: ({ secret, key }: { secret: string; key: string }) =>
+      `The replication token "${key}" in Secret "${secret}" has been revoked, and the controller does not manage that Secret`,
+    hint: () =>
+      'copy "replicationToken" from the federation secret, or let the controller adopt the Secret by adding the label managed-by=consul-k8s',
+  },
   POD_UNKNOWN: {
     status: 404,
     message: ({ pod }: { pod: string }) => `Pod "${pod}" does not exist or is not in the mesh`,

@@ -51,14 +51,19 @@ export async function exportFederationSecret(client: HttpClient, files: SecretFi
  * gossip is not encrypted.
  *
  * @param self - the `/v1/agent/self` response, if already fetched
+ * @param preferred - the pool to read; the keys of the two pools differ in an invited datacenter
  * @throws the client's errors
  */
-export async function gossipKeyInUse(client: HttpClient, self?: AgentSelf): Promise<string | undefined> {
+export async function gossipKeyInUse(
+  client: HttpClient,
+  self?: AgentSelf,
+  preferred: 'wan' | 'lan' = 'wan',
+): Promise<string | undefined> {
   const { Stats } = self ?? (await client.get(AGENT_SELF))
   const isEncrypted = (Stats['serf_wan'] ?? Stats['serf_lan'])?.['encrypted'] === 'true'
   if (!isEncrypted) return undefined
   const pools = await client.get(KEYRING, { query: { 'local-only': 'true' } })
   const answered = pools.filter(({ PrimaryKeys }) => Object.keys(PrimaryKeys ?? {}).length > 0)
-  const pool = answered.find(({ WAN }) => WAN) ?? answered[0]
+  const pool = answered.find(({ WAN }) => WAN === (preferred === 'wan')) ?? answered[0]
   return Object.keys(pool?.PrimaryKeys ?? {})[0]
 }

@@ -2,7 +2,7 @@
  * Names of the Kubernetes Secrets of a Helm release. The names match Consul's Helm chart, so existing documentation,
  * scripts and dashboards still apply.
  */
-import type { ControllerSettings, SecretKey } from '../controller/settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from '../controller/settings.ts'
 
 const key = (secretName: string, secretKey: string): SecretKey => ({ secretName, secretKey })
 
@@ -20,6 +20,9 @@ export interface SecretNames {
   readonly gossipKey: SecretKey
   readonly bootstrapToken: SecretKey
   readonly replicationToken: SecretKey
+  /** The token that administers an invited datacenter. */
+  readonly localManagementToken: SecretKey
+  readonly invitation: SecretKey
   readonly federation: string
   readonly webhookCert: string
   /** Name of the Secret with the ServiceAccount token that Hanse servers use for TokenReview requests during login. */
@@ -27,7 +30,7 @@ export interface SecretNames {
 }
 
 /** Returns the names of a Helm release's Secrets. A Secret that the Helm values do not name gets its default name. */
-export function secretNames({ name, tls, gossip, acls }: ControllerSettings): SecretNames {
+export function secretNames({ name, tls, gossip, acls, invitation }: ControllerSettings): SecretNames {
   return {
     caCert: orGenerated(tls.caCert, key(`${name}-ca-cert`, 'tls.crt')),
     caKey: orGenerated(tls.caKey, key(`${name}-ca-key`, 'tls.key')),
@@ -35,10 +38,19 @@ export function secretNames({ name, tls, gossip, acls }: ControllerSettings): Se
     gossipKey: gossip.autoGenerate ? key(`${name}-gossip-encryption-key`, 'key') : gossip.key,
     bootstrapToken: orGenerated(acls.bootstrapToken, key(`${name}-bootstrap-acl-token`, 'token')),
     replicationToken: orGenerated(acls.replicationToken, key(`${name}-acl-replication-acl-token`, 'token')),
+    localManagementToken: key(`${name}-local-management-acl-token`, 'token'),
+    invitation: orGenerated(invitation, key('', 'invitation')),
     federation: `${name}-federation`,
     webhookCert: `${name}-controller-webhook-cert`,
     authMethod: `${name}-auth-method`,
   }
+}
+
+/** The Secret key that holds the token with which a datacenter is administered. */
+export function managementTokenKey(settings: ControllerSettings): SecretKey {
+  const { bootstrapToken, replicationToken, localManagementToken } = secretNames(settings)
+  if (isInvited(settings)) return localManagementToken
+  return isSecondary(settings) ? replicationToken : bootstrapToken
 }
 
 export function allSecretNames(settings: ControllerSettings): readonly string[] {

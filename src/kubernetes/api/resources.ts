@@ -57,6 +57,8 @@ export const MUTATING_WEBHOOKS: Resource = {
 
 export interface Secret extends KubeObject {
   readonly type?: string
+  readonly metadata: KubeObject['metadata'] & { readonly ownerReferences?: readonly object[] }
+  readonly immutable?: boolean
   /** The Secret's values by key, base64-encoded. */
   readonly data?: Readonly<Record<string, string>>
 }

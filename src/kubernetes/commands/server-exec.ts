@@ -1,9 +1,9 @@
 /**
  * Runs CLI commands in a server pod through `kubectl exec`, with the datacenter's management token.
  */
-import { secretNames } from '../api/object-names.ts'
+import { managementTokenKey } from '../api/object-names.ts'
 import { type Pod, type Secret, secretValue } from '../api/resources.ts'
-import { type ControllerSettings, isSecondary, type SecretKey } from '../controller/settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 
@@ -30,7 +30,7 @@ export async function execInServer(
   tools: ClusterTools,
   outputStart = '{',
 ): Promise<string | Finding> {
-  const key = managementKey(settings)
+  const key = managementTokenKey(settings)
   const token = settings.acls.manage
     ? secretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)
     : ''
@@ -53,13 +53,15 @@ export async function execInServer(
   return unusableToken(settings, key, `the servers do not recognize the token in Secret "${key.secretName}"`)
 }
 
-/** The Secret key that holds this datacenter's management token. */
-function managementKey(settings: ControllerSettings): SecretKey {
-  const { bootstrapToken, replicationToken } = secretNames(settings)
-  return isSecondary(settings) ? replicationToken : bootstrapToken
-}
-
 function unusableToken(settings: ControllerSettings, { secretName, secretKey }: SecretKey, text: string): Finding {
+  if (isInvited(settings)) {
+    return {
+      level: 'problem',
+      what: 'ACLs',
+      text,
+      hint: 'restart the servers, which create the token from that Secret',
+    }
+  }
   const hint = isSecondary(settings)
     ? "apply the primary's federation secret again; a new secondary accepts the token once it has reached the primary"
     : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`

@@ -2,13 +2,15 @@
  * Desired ACL objects of a datacenter on Kubernetes: policies, roles, auth methods and binding rules. No I/O.
  *
  * The names match Consul's Helm chart, so existing scripts find them. A secondary appends its datacenter name to the
- * names of objects that are stored in the primary. The controller recognizes the objects that it owns by their
- * description. Names are not enough for that, because some are derived from Gateway names, which users choose.
+ * names of objects that are stored in the primary. An invited secondary may write only policies that are scoped to
+ * itself, so it uses other names than those that it had before a conversion. The controller recognizes the objects that it
+ * owns by their description. Names are not enough for that, because some are derived from Gateway names, which users
+ * choose.
  */
 import { ACCOUNT_BIND_NAME, POD_POLICY_NAME } from '#acl'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
-import { type ControllerSettings, type EdgeGateway, isSecondary } from './settings.ts'
+import { type ControllerSettings, type EdgeGateway, isInvited, isSecondary, mayFederate } from './settings.ts'
 
 /** A policy or a role. */
 export interface NamedObject {
@@ -19,10 +21,14 @@ export interface NamedObject {
    * description belongs to the controller only if the object's content also matches.
    */
   readonly earlierDescription?: string
+  /** The name to use if a user has taken `Name`. By default it is `Name` followed by "-k8s". */
+  readonly fallbackName?: string
 }
 
 export interface PolicyObject extends NamedObject {
   readonly Rules: string
+  /** The datacenters in which the policy applies; by default all. */
+  readonly Datacenters?: readonly string[]
 }
 
 export interface RoleObject extends NamedObject {
@@ -37,6 +43,8 @@ export interface AuthMethodObject {
   readonly Description: string
   /** `global` tokens are valid in all datacenters, and only the primary can issue them. */
   readonly TokenLocality: 'local' | 'global'
+  /** The lifetime of the method's tokens; by default they do not expire. */
+  readonly MaxTokenTTL?: string
   /** URL of the Kubernetes API server that verifies the ServiceAccount tokens presented at login. */
   readonly host: string
 }
@@ -74,6 +82,7 @@ export interface DesiredAcl {
 
 export const COMPONENT_AUTH_METHOD = 'consul-k8s-component-auth-method'
 export const APPLICATION_AUTH_METHOD = 'consul-k8s-auth-method'
+export const RECOVERY_AUTH_METHOD = 'consul-k8s-recovery-auth-method'
 const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 
@@ -142,18 +151,34 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
   const account = `${name}-${component}`
   const policy = `${component}-policy${suffix}`
   const role = `${account}-acl-role${suffix}`
+  const objects = isInvited(settings)
+    ? scopedObjects(datacenter, account, component, Rules)
+    : {
+        policy: { Name: policy, Description: `${policy} Token Policy`, Rules },
+        role: { Name: role, Description: `ACL Role for ${account}`, Policies: [policy] },
+      }
   return {
-    policy: { Name: policy, Description: `${policy} Token Policy`, Rules },
-    role: { Name: role, Description: `ACL Role for ${account}`, Policies: [policy] },
+    ...objects,
     rule: {
       AuthMethod: COMPONENT_AUTH_METHOD,
       Description: `${RULE_DESCRIPTION}${account}`,
       // Match the namespace too, so that a ServiceAccount of the same name elsewhere cannot impersonate the component.
       Selector: `serviceaccount.name=="${account}" and serviceaccount.namespace=="${namespace}"`,
       BindType: 'role',
-      BindName: role,
+      BindName: objects.role.Name,
     },
   }
+}
+
+/** A component's policy and role in an invited datacenter. The primary accepts only names that end with that of the datacenter. */
+function scopedObjects(datacenter: string, account: string, component: string, Rules: string) {
+  const named = (stem: string) => ({
+    Name: `${stem}-${datacenter}`,
+    fallbackName: `${stem}-k8s-${datacenter}`,
+    Description: `For ${account} in datacenter ${datacenter}`,
+  })
+  const policy = { ...named(`${component}-local-policy`), Rules, Datacenters: [datacenter] }
+  return { policy, role: { ...named(`${account}-local-role`), Policies: [policy.Name] } }
 }
 
 /**
@@ -235,13 +260,18 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
     { rule: applicationBindingRule(settings), isWanted: bindsAccountNames(settings) },
     { rule: podBindingRule(settings), isWanted: settings.injection.qualifiedNames },
   ]
+  const recovery = mayFederate(settings) ? [recoveryAcl(settings)] : []
   const here: AclObjects = {
-    methods: [componentMethod(COMPONENT_AUTH_METHOD, 'local', LOCAL_API), applicationMethod()],
-    rules: [...components, ...forPods.filter(({ isWanted }) => isWanted)].map(({ rule }) => rule),
+    methods: [
+      componentMethod(COMPONENT_AUTH_METHOD, 'local', LOCAL_API),
+      applicationMethod(),
+      ...recovery.map(({ method }) => method),
+    ],
+    rules: [...components, ...forPods.filter(({ isWanted }) => isWanted), ...recovery].map(({ rule }) => rule),
     obsoleteRules: forPods.filter(({ isWanted }) => !isWanted).map(({ rule }) => rule),
   }
   const method = globalAuthMethodName(settings)
-  const needsPrimary = secondary && federation.k8sAuthMethodHost !== ''
+  const needsPrimary = secondary && !isInvited(settings) && federation.k8sAuthMethodHost !== ''
   return {
     policies: components.map(({ policy }) => policy),
     roles: components.map(({ role }) => role),
@@ -276,6 +306,19 @@ const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: 
   TokenLocality,
   host,
 })
+
+/**
+ * Lets the controller log in as a local administrator when a rotation has revoked the management token. That gives its
+ * ServiceAccount nothing new, because the account can read the Secret with that token.
+ */
+function recoveryAcl(settings: ControllerSettings): { method: AuthMethodObject; rule: BindingRuleObject } {
+  const Description = 'Kubernetes Auth Method for the controller during a rotation'
+  const { rule } = componentAcl(settings, 'controller', '')
+  return {
+    method: { ...componentMethod(RECOVERY_AUTH_METHOD, 'local', LOCAL_API), Description, MaxTokenTTL: '10m' },
+    rule: { ...rule, AuthMethod: RECOVERY_AUTH_METHOD, BindType: 'policy', BindName: 'global-management' },
+  }
+}
 
 const applicationMethod = (): AuthMethodObject => ({
   Name: APPLICATION_AUTH_METHOD,

@@ -59,7 +59,7 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
  * Candidate names for a policy or role. The second name is the fallback for when a user has already created a policy or
  * role with the first name.
  */
-const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
+const namesFor = ({ Name, fallbackName = `${Name}-k8s` }: NamedObject): readonly string[] => [Name, fallbackName]
 
 /**
  * The policy or role that the controller created earlier, if any, and the name under which to write the policy or role
@@ -73,12 +73,13 @@ interface Slot<T> {
 
 async function slotOf<T extends { readonly Description: string }>(
   client: HttpClient,
-  { Name, Description, earlierDescription }: NamedObject,
+  wanted: NamedObject,
   named: (name: string) => ApiResource<T>,
   hasContent: (stored: T) => boolean,
 ): Promise<Slot<T>> {
+  const { Description, earlierDescription } = wanted
   let free: string | undefined
-  for (const name of namesFor(Name)) {
+  for (const name of namesFor(wanted)) {
     const stored = await find(client, named(name))
     if (stored === undefined) free ??= name
     else if (stored.Description === Description || (stored.Description === earlierDescription && hasContent(stored))) {
@@ -99,10 +100,10 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  * @throws ACL_NAME_TAKEN
  */
 export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
-  const { Description, Rules } = wanted
+  const { Description, Rules, Datacenters } = wanted
   const { stored, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
-  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted.Name) })
-  const body = { Name: name, Description, Rules }
+  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
+  const body = { Name: name, Description, Rules, Datacenters }
   if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
   else if (stored.Rules !== Rules || stored.Description !== Description) {
     await client.expect('PUT', `/v1/acl/policy/${stored.ID}`, { body: { ...body, ID: stored.ID } })
@@ -118,7 +119,7 @@ export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject):
 export async function reconcileRole(client: HttpClient, wanted: RoleObject): Promise<string> {
   const { Description, Policies } = wanted
   const { stored, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
-  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted.Name) })
+  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted) })
   const body = { Name: name, Description, Policies: Policies.map((Name) => ({ Name })) }
   if (stored === undefined) await client.expect('PUT', '/v1/acl/role', { body })
   else if (!linksExactly(stored, Policies) || stored.Description !== Description) {
@@ -271,11 +272,18 @@ export async function reconcileAnonymousPolicy(client: HttpClient, policy: Polic
   await client.expect('PUT', ANONYMOUS_TOKEN.path, { body })
 }
 
-/** Creates a token with the given SecretID and one policy, unless the token already exists. */
-export async function ensureToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
+/** Whether the servers know a token. @throws SERVERS_NOT_READY if they cannot tell */
+export async function isKnownToken(client: HttpClient, token: string): Promise<boolean> {
+  const { status, body } = await client.request('GET', OWN_TOKEN.path, { token })
+  const text = body.toString('utf8').trim()
+  if (status === 200) return true
+  if (status === 403 && /ACL not found/.test(text)) return false
+  throw kubernetesError('SERVERS_NOT_READY', { reason: text })
+}
+
+/** Creates a token with the given SecretID and one policy. */
+export async function createToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
   const Name = await reconcilePolicy(client, policy)
-  const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
-  if (known.status === 200) return
   const body = { SecretID: secretId, Description: policy.Description, Policies: [{ Name }] }
   await client.expect('PUT', '/v1/acl/token', { body })
 }

@@ -250,9 +250,7 @@ export class ApiGateways {
    *
    * @throws the first error, after trying all entries; ENTRY_TAKEN if an entry has another owner
    */
-  async write(client: HttpClient): Promise<void> {
-    const { datacenter, primaryDatacenter } = this.#settings
-    const place: EntryDatacenters = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
+  async write(client: HttpClient, place: EntryDatacenters): Promise<void> {
     const isMadeHere = (entry: ConfigEntry) =>
       isManagedByThisCluster(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
     const held = new Map<string, ConfigEntry>()

@@ -17,10 +17,9 @@ import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resou
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
-import { APPLICATION_AUTH_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
+import { APPLICATION_AUTH_METHOD, desiredAcl } from './acl-objects.ts'
 import {
   bootstrap,
-  ensureToken,
   type RoleNames,
   reconcileAnonymousPolicy,
   reconcileAuthMethods,
@@ -41,9 +40,11 @@ import { podRegistrationSettingsOf } from './pod-release.ts'
 import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
+import { reconcileReplicationToken } from './replication-token.ts'
 import { Secrets } from './secrets.ts'
-import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
+import { startTrustTasks } from './trust-tasks.ts'
 
 const SECOND_MS = 1_000
 const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
@@ -129,7 +130,7 @@ class Leader {
     const material = this.#tasks.start('keys and certificates', HOUR_MS, () => this.#reconcileSecrets())
     this.#tasks.secrets.onChange(() => material.trigger())
     if (this.#tasks.names.gossipKey.secretName !== '') this.#startGossipKeyTask()
-    if (isSecondary(settings)) this.#watchReceivedSecret()
+    if (isSecondary(settings) && !isInvited(settings)) this.#watchReceivedSecret()
     if (settings.acls.manage) this.#startAclTasks()
     else {
       this.#tasks.localAclReady.resolve()
@@ -137,6 +138,7 @@ class Leader {
     }
     if (settings.servers.updatePartition === 0) this.#replaceServers()
     this.#gateways.start()
+    startTrustTasks(this.#tasks, () => this.#gateways.writeFederationSecret())
     if (settings.injection.enabled) this.#startPodTasks()
     if (settings.customResources) this.#startCustomResourceTasks()
     await this.#tasks.stopped()
@@ -154,8 +156,10 @@ class Leader {
     const own = (key: SecretKey, make: () => string) =>
       secrets.ensure(key.secretName, () => ({ [key.secretKey]: make() }))
     await reconcileServerCertificates(settings, names, { secrets, clock: this.#tasks.dependencies.clock })
-    if (!settings.acls.manage || isSecondary(settings)) return
+    if (!settings.acls.manage) return
     const newToken = () => uuid(this.#tasks.dependencies.random)
+    if (isInvited(settings)) await own(names.localManagementToken, newToken)
+    if (isSecondary(settings)) return
     if (settings.acls.bootstrapToken.secretName === '') await own(names.bootstrapToken, newToken)
     if (settings.acls.createReplicationToken) await own(names.replicationToken, newToken)
   }
@@ -205,9 +209,15 @@ class Leader {
   #startAclTasks(): void {
     const { settings } = this.#options
     const here = this.#tasks.start('ACLs', 5 * MINUTE_MS, async () => {
-      await this.#reconcileAclObjects()
+      try {
+        await this.#reconcileAclObjects()
+      } catch (error) {
+        // A conversion that is stuck, for example on an expired invitation, must not stop the registration of pods.
+        if (isInvited(settings) && (await this.#tasks.canLogIn())) this.#tasks.localAclReady.resolve()
+        throw error
+      }
       this.#tasks.localAclReady.resolve()
-      if (!isSecondary(settings)) this.#tasks.globalAclReady.resolve()
+      if (!isSecondary(settings) || isInvited(settings)) this.#tasks.globalAclReady.resolve()
     })
     this.#tasks.secrets.onChange(() => here.trigger())
     this.#tasks.onAccessLost(() => here.trigger())
@@ -218,24 +228,28 @@ class Leader {
         if (!isDeepStrictEqual(linked, this.#linked)) here.trigger()
       })
     }
-    const { datacenter, primaryDatacenter } = settings
+    const { datacenter } = settings
+    if (isInvited(settings)) return
     if (!isSecondary(settings)) {
       if (!settings.federation.createSecret) return
       this.#tasks.start('logins from other datacenters', 30 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise
-        await probeSecondaries(this.#tasks.management(), datacenter)
+        if (this.#tasks.primary.isHere) await probeSecondaries(this.#tasks.management(), datacenter)
       })
       return
     }
-    this.#tasks.start(`logins in datacenter "${primaryDatacenter}"`, MINUTE_MS, async () => {
+    const logins = this.#tasks.start(`logins in datacenter "${settings.primaryDatacenter}"`, MINUTE_MS, async () => {
       const { inPrimary } = desiredAcl(settings)
       await this.#tasks.localAclReady.promise
+      const primaryDatacenter = await this.#tasks.primary.name()
+      if (primaryDatacenter === datacenter) return this.#tasks.globalAclReady.resolve()
       const client = this.#tasks.management()
       const reviewer = this.#reviewer()
       await reconcileAuthMethods(client, withActualRoleNames(this.#roles, inPrimary), reviewer, primaryDatacenter)
       this.#tasks.globalAclReady.resolve()
       await probeLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
+    this.#tasks.primary.onChange(() => logins.trigger())
   }
 
   async #reconcileAclObjects(): Promise<void> {
@@ -250,7 +264,7 @@ class Leader {
       )
     }
     const client = this.#tasks.management()
-    if (isSecondary(settings)) await this.#checkReplicationToken(client)
+    if (isSecondary(settings) && !isInvited(settings)) await this.#checkReplicationToken(client)
     const linked = await linkedServices(client, settings)
     const { here, anonymous, ...objects } = desiredAcl(settings, linked)
     this.#roles = await reconcileRoles(client, objects)
@@ -258,7 +272,7 @@ class Leader {
     await reconcileAuthMethods(client, withActualRoleNames(this.#roles, here), this.#reviewer())
     if (anonymous !== undefined) await reconcileAnonymousPolicy(client, anonymous)
     if (isSecondary(settings) || !settings.acls.createReplicationToken) return
-    await ensureToken(client, this.#tasks.secrets.required(names.replicationToken), REPLICATION_POLICY)
+    await reconcileReplicationToken(settings, client, { ...this.#tasks.dependencies, secrets: this.#tasks.secrets })
   }
 
   async #checkReplicationToken(client: HttpClient): Promise<void> {
@@ -306,8 +320,6 @@ class Leader {
   }
 
   #startCustomResourceTasks(): void {
-    const { datacenter, primaryDatacenter } = this.#options.settings
-    const place = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
     const naming = namingOf(this.#options.settings)
     for (const kind of CUSTOM_RESOURCES) {
       let isRecheckScheduled = false
@@ -317,8 +329,8 @@ class Leader {
       const task = this.#tasks.start(`config entries of kind ${kind.entryKind}`, 30 * SECOND_MS, async () => {
         await objects.ready
         if (objects.all.length === 0) return
-        await this.#tasks.globalAclReady.promise
-        const dependencies = { ...this.#tasks.dependencies, repeatFilter, client: this.#tasks.servers.as('global') }
+        const { client, place } = await this.#tasks.entryWriter()
+        const dependencies = { ...this.#tasks.dependencies, repeatFilter, client }
         const isWaiting = await reconcileConfigEntries(kind, objects.all, place, dependencies, naming)
         if (!isWaiting || isRecheckScheduled) return
         // No Kubernetes event signals that an old entry has become unused.

@@ -3,36 +3,63 @@
  * updated whenever certificates, keys or gateway addresses change.
  */
 import { formatHostPort } from '#base'
+import { certificatesFromPem, type PemPair } from '#codec'
 import type { SecretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import type { GatewayInstance } from './gateway-catalog.ts'
 import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
+import type { ServerCAs } from './trust-api.ts'
+
+/** What the servers use. For a value that is undefined, the release's Secret applies. */
+export interface MaterialInUse {
+  readonly gossipKey: string | undefined
+  readonly replicationToken: string | undefined
+  readonly serverCAs: ServerCAs | undefined
+}
 
 /**
  * Writes the Secret once all its values are available.
  *
  * @param gateways - this datacenter's mesh gateways; at least one is required
- * @param gossipKey - the key that the servers use; if undefined, the key is read from its Secret
  * @throws SECRET_MISSING naming the value that is not available yet
  */
 export async function reconcileFederationSecret(
   { datacenter, acls }: ControllerSettings,
   names: SecretNames,
   gateways: readonly GatewayInstance[],
-  gossipKey: string | undefined,
+  { gossipKey, replicationToken, serverCAs }: MaterialInUse,
   secrets: Secrets,
 ): Promise<void> {
   const addresses = [...new Set(gateways.map(({ wan }) => formatHostPort(wan.host, wan.port)))].sort()
   if (addresses.length === 0)
     throw kubernetesError('GATEWAY_NO_ADDRESS', { service: 'mesh-gateway', reason: 'no pod is running yet' })
+  const ca = caForSecondaries(
+    { certPem: secrets.required(names.caCert), keyPem: secrets.required(names.caKey) },
+    serverCAs,
+  )
   await secrets.write(names.federation, {
-    caCert: secrets.required(names.caCert),
-    caKey: secrets.required(names.caKey),
+    caCert: ca.certPem,
+    caKey: ca.keyPem,
     serverConfigJSON: JSON.stringify({ primary_datacenter: datacenter, primary_gateways: addresses }),
-    ...(acls.manage ? { replicationToken: secrets.required(names.replicationToken) } : {}),
+    ...(acls.manage ? { replicationToken: replicationToken ?? secrets.required(names.replicationToken) } : {}),
     ...(names.gossipKey.secretName === ''
       ? {}
       : { gossipEncryptionKey: gossipKey ?? secrets.required(names.gossipKey) }),
   })
+}
+
+/**
+ * Returns the CA from which a new secondary issues its server certificate, followed by the other CAs that it must trust.
+ * That is the release's own CA until a rotation withdraws it. The key of an operator's CA never enters the Secret.
+ */
+export function caForSecondaries(own: PemPair, servers: ServerCAs | undefined): PemPair {
+  if (servers === undefined || servers.CertPEM === '') return own
+  const trusted = certificatesFromPem(servers.CertPEM, 'CertPEM')
+  const held = certificatesFromPem(own.certPem, 'caCert')
+  const isTrusted = trusted.some(({ publicKey }) => held[0]?.publicKey.equals(publicKey))
+  if (!isTrusted) return servers.KeyPEM === '' ? own : { certPem: servers.CertPEM, keyPem: servers.KeyPEM }
+  const others = trusted.filter(({ publicKey }) => !held.some((each) => each.publicKey.equals(publicKey)))
+  if (others.length === 0) return own
+  return { ...own, certPem: [...held, ...others].map(String).join('') }
 }

@@ -21,6 +21,7 @@ import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { EdgeGateway } from './settings.ts'
+import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60 * SECOND_MS
@@ -35,6 +36,7 @@ export class GatewayTasks {
   #podNamespaces: ServiceNamespaces = new Map()
   readonly #podNamespacesKnown: Latch
   #planning: Reconciler | undefined
+  #meshGateways: (() => Promise<readonly GatewayInstance[]>) | undefined
 
   constructor(tasks: LeaderTasks) {
     this.#tasks = tasks
@@ -92,6 +94,7 @@ export class GatewayTasks {
       await Promise.all([pods.ready, service.ready, this.#tasks.secrets.ready])
       return gatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
     }
+    this.#meshGateways = instances
     const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
       const found = await instances()
       await this.#tasks.localAclReady.promise
@@ -104,14 +107,23 @@ export class GatewayTasks {
     })
     const secret = federation.createSecret
       ? this.#tasks.start('the federation secret', MINUTE_MS, async () => {
-          const gateways = await instances()
           await this.#tasks.localAclReady.promise
-          const isEncrypted = this.#tasks.names.gossipKey.secretName !== ''
-          const gossipKey = isEncrypted ? await gossipKeyInUse(this.#tasks.management()) : undefined
-          await reconcileFederationSecret(settings, this.#tasks.names, gateways, gossipKey, this.#tasks.secrets)
+          await this.writeFederationSecret()
         })
       : undefined
     if (secret !== undefined) this.#tasks.secrets.onChange(() => secret.trigger())
+  }
+
+  /** Brings the federation secret up to date, if the release has one and this datacenter is still the primary. */
+  async writeFederationSecret(): Promise<void> {
+    const { settings, names, secrets, primary } = this.#tasks
+    if (!settings.federation.createSecret || !primary.isHere || this.#meshGateways === undefined) return
+    const gateways = await this.#meshGateways()
+    const client = this.#tasks.management()
+    const gossipKey = names.gossipKey.secretName === '' ? undefined : await gossipKeyInUse(client)
+    const replicationToken = settings.acls.manage ? await readRotatedReplicationToken(client) : undefined
+    const inUse = { gossipKey, replicationToken, serverCAs: await readServerCAs(client) }
+    await reconcileFederationSecret(settings, names, gateways, inUse, secrets)
   }
 
   /** Registers ingress, terminating and API gateways in the catalog. */
@@ -182,8 +194,8 @@ export class GatewayTasks {
     })
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
       await this.#apiGatewaysKnown.promise
-      await this.#tasks.globalAclReady.promise
-      await gateways.write(this.#tasks.servers.as('global'))
+      const { client, place } = await this.#tasks.entryWriter()
+      await gateways.write(client, place)
     })
   }
 }

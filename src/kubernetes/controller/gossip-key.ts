@@ -11,7 +11,7 @@ import { gossipKeyInUse } from '#federation'
 import type { SecretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import type { Secrets } from './secrets.ts'
-import { type ControllerSettings, isSecondary } from './settings.ts'
+import { type ControllerSettings, isInvited, isSecondary } from './settings.ts'
 
 const KEY_BYTES = 32
 const newKey = () => randomBytes(KEY_BYTES).toString('base64')
@@ -46,10 +46,11 @@ export async function reconcileGossipKey(
   if (held === undefined && !(await isKeyInUse())) return await write(newKey())
   const client = servers()
   if (client === undefined && held === undefined) throw kubernetesError('GOSSIP_KEY_UNKNOWN', { secret })
-  const inUse = client && (await keyOf(client, isSecondary(settings)))
+  const inUse = client && (await gossipKeyForSecret(settings, client))
   if (inUse === undefined && held === undefined) return await write(newKey())
   if (inUse === undefined || inUse === held) return
-  if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived: isSecondary(settings) })
+  const isReceived = isSecondary(settings) && !isInvited(settings)
+  if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived })
   await write(inUse)
   log.info(
     'restored the gossip key in its Secret: the stored key was missing or differed from the key that the servers use',
@@ -60,14 +61,20 @@ export async function reconcileGossipKey(
 }
 
 /**
+ * Returns the key with which a new server must start. In an invited datacenter that is the key of the LAN pool, because
+ * its servers read the keys of the WAN pool from the store.
+ *
  * @returns undefined if the servers do not encrypt gossip yet, or if a primary running an earlier Hanse version denies
  *   the secondary's request
  */
-async function keyOf(client: HttpClient, isOfSecondary: boolean): Promise<string | undefined> {
+export async function gossipKeyForSecret(
+  settings: ControllerSettings,
+  client: HttpClient,
+): Promise<string | undefined> {
   try {
-    return await gossipKeyInUse(client)
+    return await gossipKeyInUse(client, undefined, isInvited(settings) ? 'lan' : 'wan')
   } catch (error) {
-    if (isOfSecondary && error instanceof HanseError && error.facts['statusCode'] === 403) return undefined
+    if (isSecondary(settings) && error instanceof HanseError && error.facts['statusCode'] === 403) return undefined
     throw error
   }
 }

@@ -3,18 +3,20 @@
  * readiness.
  */
 import { messageOf } from '#base'
-import type { HttpClient } from '#client'
+import { type HttpClient, OWN_TOKEN } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
-import { secretNames } from '../api/object-names.ts'
+import { managementTokenKey, secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteFlatNameTokens, deleteOrphanedTokens, podExists } from '../injection/pod-tokens.ts'
 import { APPLICATION_AUTH_METHOD, bindsAccountNames } from './acl-objects.ts'
+import type { EntryDatacenters } from './config-entries.ts'
 import { reportTaskEvent } from './events.ts'
+import { KnownPrimary } from './known-primary.ts'
 import { Latch } from './latch.ts'
 import { Reconciler, type ReconcileTask } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
 import { ServerClients } from './servers.ts'
-import { type ControllerSettings, isSecondary } from './settings.ts'
+import type { ControllerSettings } from './settings.ts'
 
 const TOKEN_CLEANUP_INTERVAL_MS = 10 * 60_000
 /** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
@@ -26,6 +28,7 @@ export class LeaderTasks {
   readonly secrets: Secrets
   readonly names
   readonly servers: ServerClients
+  readonly primary: KnownPrimary
   /**
    * `localAclReady` resolves once components can log in to this datacenter, and `globalAclReady` once they can also log
    * in to the primary.
@@ -42,6 +45,7 @@ export class LeaderTasks {
     this.secrets = secrets
     this.names = secretNames(settings)
     this.servers = new ServerClients(settings, this.names, secrets, dependencies.signal)
+    this.primary = new KnownPrimary(settings, dependencies)
     this.localAclReady = new Latch(dependencies.signal)
     this.globalAclReady = new Latch(dependencies.signal)
   }
@@ -94,12 +98,29 @@ export class LeaderTasks {
   }
 
   /**
-   * Returns a client with this datacenter's management token: the bootstrap token in the primary, the replication token
-   * in a secondary.
+   * Returns a client with this datacenter's management token: the bootstrap token in the primary, the local management
+   * token in an invited secondary, and the replication token in any other secondary.
    */
   management(): HttpClient {
-    const { bootstrapToken, replicationToken } = this.names
-    return this.servers.as({ tokenIn: isSecondary(this.settings) ? replicationToken : bootstrapToken })
+    return this.servers.as({ tokenIn: managementTokenKey(this.settings) })
+  }
+
+  /** Whether the controller can log in, which may be possible although the ACL setup fails. */
+  async canLogIn(): Promise<boolean> {
+    try {
+      await this.servers.as('local').get(OWN_TOKEN)
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  /** Waits until config entries can be written, and returns the client and the datacenters for that. */
+  async entryWriter(): Promise<{ readonly client: HttpClient; readonly place: EntryDatacenters }> {
+    await this.globalAclReady.promise
+    const primaryDatacenter = await this.primary.name()
+    const place = { datacenter: this.settings.datacenter, primaryDatacenter }
+    return { client: this.servers.as({ writingIn: primaryDatacenter }), place }
   }
 
   /**

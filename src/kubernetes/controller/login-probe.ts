@@ -9,6 +9,7 @@ import { authMethodNamed, type HttpClient, LOGIN, listOf } from '#client'
 import { ACLAuthMethodListStub } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
+import { readDatacentersWithoutGlobalTokens } from './trust-api.ts'
 
 const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodListStub) } as const
 const SECONDARY_METHOD_PREFIX = `${COMPONENT_AUTH_METHOD}-`
@@ -49,14 +50,19 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
 }
 
 /**
- * Runs probeLogin() for every secondary that has an auth method in the primary.
+ * Runs probeLogin() for every secondary that has an auth method in the primary. Deletes the auth method of a secondary
+ * that has been converted or removed, and with it the global tokens that the method has issued.
  * @throws LOGINS_UNCHECKED for the first secondary that fails
  */
 export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
   const names = (await client.get(AUTH_METHODS))
     .map(({ Name }) => Name)
     .filter((name) => name.startsWith(SECONDARY_METHOD_PREFIX))
+  const obsolete = names.length === 0 ? [] : await readDatacentersWithoutGlobalTokens(client)
   const probes = names.map(async (name) => {
+    if (obsolete.includes(name.slice(SECONDARY_METHOD_PREFIX.length))) {
+      return void (await client.expect('DELETE', authMethodNamed(name).path))
+    }
     const { Config } = await client.get(authMethodNamed(name))
     const jwt = Config?.ServiceAccountJWT
     if (typeof jwt === 'string') {

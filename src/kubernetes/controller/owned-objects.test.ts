@@ -60,7 +60,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await gateways.read()
     await gateways.run(true)
     await gateways.updateStatus()
-    await gateways.write(client)
+    await gateways.write(client, { datacenter: 'dc1', primaryDatacenter: 'dc1' })
   }
   const workloadsOf = (name: string) =>
     Object.values(WORKLOADS).filter((path) => kube.objects.has(`${path}/consul-${name}`)).length

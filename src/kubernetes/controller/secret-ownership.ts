@@ -8,7 +8,7 @@
  */
 import type { KubeObject } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
-import type { ControllerSettings } from './settings.ts'
+import { type ControllerSettings, isInvited } from './settings.ts'
 
 /** The field manager name with which a release writes its Secrets. */
 export const fieldManagerOf = (release: string): string => `hanse-${release}`
@@ -44,7 +44,7 @@ export function isLegacyGeneratedSecret(settings: ControllerSettings, { metadata
 }
 
 /** Names of the Secrets that the controller generates. Secrets named in the Helm values are user-managed. */
-function generatedNames(settings: ControllerSettings): readonly string[] {
+export function generatedNames(settings: ControllerSettings): readonly string[] {
   const { tls, gossip, acls, federation } = settings
   const names = secretNames(settings)
   const made: readonly (readonly [boolean, string])[] = [
@@ -54,6 +54,7 @@ function generatedNames(settings: ControllerSettings): readonly string[] {
     [gossip.autoGenerate, names.gossipKey.secretName],
     [acls.bootstrapToken.secretName === '', names.bootstrapToken.secretName],
     [acls.replicationToken.secretName === '', names.replicationToken.secretName],
+    [isInvited(settings), names.localManagementToken.secretName],
     [federation.createSecret, names.federation],
     [true, names.webhookCert],
   ]

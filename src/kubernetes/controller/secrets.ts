@@ -17,6 +17,8 @@ import type { SecretKey } from './settings.ts'
 /** Label on the Secrets that the controller creates; the same as in Consul's chart. */
 export const MANAGED_BY = { 'managed-by': 'consul-k8s' }
 
+const ROTATION_FIELD_MANAGER = 'rotation-by-hanse'
+
 /**
  * Page size for listing Secrets. It is small, because a Secret can be up to 1 MiB and the controller only has memory
  * for a few dozen Secrets of that size.
@@ -116,6 +118,28 @@ export class Secrets {
     const manifest = this.#manifest(name, values, type)
     if (there === undefined) await this.#api.create<Secret>(SECRETS, manifest, this.#writer)
     else await this.#api.replace<Secret>(SECRETS, { ...there, data }, this.#writer)
+  }
+
+  /** Whether update() may change a Secret. If another object owns the Secret, its controller would revert a change. */
+  canUpdate(name: string): boolean {
+    const there = this.get(name)
+    return there !== undefined && !there.immutable && !there.metadata.ownerReferences?.length && !this.#isForeign(there)
+  }
+
+  /**
+   * Changes one key of an existing Secret, and keeps the others.
+   *
+   * @param isGenerated - false for a Secret that the Helm values name. Such a Secret is written with another field
+   *   manager, so that it is not deleted with the release.
+   * @returns false if the Secret has changed since it was read
+   * @throws SECRET_NOT_OWNED
+   */
+  async update({ secretName: secret, secretKey }: SecretKey, value: string, isGenerated: boolean): Promise<boolean> {
+    const there = this.get(secret)
+    if (there === undefined || !this.canUpdate(secret)) throw kubernetesError('SECRET_NOT_OWNED', { secret })
+    const data = { ...there.data, ...secretData({ [secretKey]: value }) }
+    const manager = isGenerated ? this.#writer : ROTATION_FIELD_MANAGER
+    return (await this.#api.replace<Secret>(SECRETS, { ...there, data }, manager)) !== undefined
   }
 
   /**

@@ -14,9 +14,14 @@ import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
 import type { SecretNames } from '../api/object-names.ts'
 import { awaitWithoutStuckTimer } from '../api/progress.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
-import { APPLICATION_AUTH_METHOD, COMPONENT_AUTH_METHOD, globalAuthMethodName } from './acl-objects.ts'
+import {
+  APPLICATION_AUTH_METHOD,
+  COMPONENT_AUTH_METHOD,
+  globalAuthMethodName,
+  RECOVERY_AUTH_METHOD,
+} from './acl-objects.ts'
 import type { Secrets } from './secrets.ts'
-import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
 
 /** The servers' xDS port. */
 const GRPC_PORT = 8502
@@ -42,10 +47,20 @@ export function serversForPods(
 /**
  * How a client authenticates to the Hanse servers:
  * - `tokenIn`: with the ACL token stored in that Secret key
- * - `local`, `global`: by logging in for a local or a global token
+ * - `local`: by logging in for a local token
+ * - `recovery`: by logging in for a local management token
+ * - `writingIn`: with a token that can write config entries in that primary datacenter
  * - `nobody`: anonymously
  */
-export type ServerCredentials = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
+export type ServerCredentials =
+  | { readonly tokenIn: SecretKey }
+  | { readonly writingIn: string }
+  | 'local'
+  | 'recovery'
+  | 'nobody'
+
+/** Credentials with their Secrets read. `loginIn` is the datacenter that issues a global token. */
+type Identity = { readonly token: string } | { readonly loginIn: string } | 'local' | 'recovery' | 'nobody'
 
 const LOGOUT_TIMEOUT_MS = 2_000
 
@@ -93,9 +108,8 @@ export class ServerClients {
     const caPem = tls.enabled ? this.#secrets.required(this.#names.caCert) : ''
     if (caPem !== this.#caPem) this.#closeClients()
     this.#caPem = caPem
-    const wanted = acls.manage ? credentials : 'nobody'
-    const who = typeof wanted === 'string' ? wanted : { token: this.#secrets.required(wanted.tokenIn) }
-    const key = typeof who === 'string' ? who : `token ${who.token}`
+    const who = acls.manage ? this.#identityOf(credentials) : 'nobody'
+    const key = JSON.stringify(who)
     const known = this.#clients.get(key)
     if (known !== undefined) return known
     const made = this.#client(who, caPem)
@@ -112,12 +126,22 @@ export class ServerClients {
     this.#closeClients()
   }
 
+  #identityOf(credentials: ServerCredentials): Identity {
+    if (typeof credentials === 'string') return credentials
+    if ('tokenIn' in credentials) return { token: this.#secrets.required(credentials.tokenIn) }
+    // The servers of an invited datacenter write in the primary on behalf of their local tokens.
+    if (credentials.writingIn === this.#settings.datacenter || isInvited(this.#settings)) return 'local'
+    if (isSecondary(this.#settings)) return { loginIn: credentials.writingIn }
+    // A former primary has no auth method in the new primary, but its bootstrap token is global.
+    return { token: this.#secrets.required(this.#names.bootstrapToken) }
+  }
+
   #closeClients(): void {
     for (const client of this.#clients.values()) client.close()
     this.#clients.clear()
   }
 
-  #client(credentials: Exclude<ServerCredentials, object> | { readonly token: string }, caPem: string): HttpClient {
+  #client(credentials: Identity, caPem: string): HttpClient {
     const { name, namespace, tls, servers } = this.#settings
     const options: HttpClientOptions = {
       address: `${tls.enabled ? 'https' : 'http'}://${name}-server.${namespace}.svc:${servers.port}`,
@@ -125,18 +149,20 @@ export class ServerClients {
       ...(tls.enabled ? { tls: { caPem } } : {}),
     }
     if (credentials === 'nobody') return new TokenClient(options)
-    if (typeof credentials === 'object') return new TokenClient({ ...options, token: credentials.token })
-    return new ComponentClient(options, this.#login(credentials))
+    if (credentials === 'local') return new ComponentClient(options, this.#login())
+    if (credentials === 'recovery')
+      return new ComponentClient(options, { ...this.#login(), method: RECOVERY_AUTH_METHOD })
+    if ('token' in credentials) return new TokenClient({ ...options, token: credentials.token })
+    return new ComponentClient(options, this.#login(credentials.loginIn))
   }
 
-  #login(reach: 'local' | 'global'): LoginOptions {
-    const { primaryDatacenter } = this.#settings
-    const inPrimary = reach === 'global' && isSecondary(this.#settings)
+  /** @param primary - the datacenter to log in to for a global token */
+  #login(primary?: string): LoginOptions {
     return {
-      method: inPrimary ? globalAuthMethodName(this.#settings) : COMPONENT_AUTH_METHOD,
+      method: primary === undefined ? COMPONENT_AUTH_METHOD : globalAuthMethodName(this.#settings),
       bearerTokenFile: `${SERVICE_ACCOUNT_FOLDER}/token`,
       meta: { component: 'controller' },
-      ...(inPrimary ? { datacenter: primaryDatacenter } : {}),
+      ...(primary === undefined ? {} : { datacenter: primary }),
     }
   }
 }

@@ -41,8 +41,13 @@ export const ControllerSettings = struct('ControllerSettings', {
   namespace: string,
   datacenter: string,
   domain: string,
-  /** The primary datacenter; empty if this datacenter is the primary or is not federated. */
+  /**
+   * The primary datacenter in the Helm values; empty if this datacenter was installed as the primary, is not federated,
+   * or learns the name from its invitation. A promotion does not change it: see `LeaderTasks.primary`.
+   */
   primaryDatacenter: string,
+  /** The invitation with which this datacenter joins. */
+  invitation: SecretKey,
   /** Whether custom resources are synced to config entries. */
   customResources: bool,
   injection: InjectionSettings,
@@ -133,7 +138,17 @@ export function parseConfigMapSettings({ data }: ConfigMap): ControllerSettings 
   return text === undefined ? undefined : settingsOf(text, data?.[EXTRA_SETTINGS_FILE])
 }
 
-/** Whether another datacenter is the primary. */
-export function isSecondary({ datacenter, primaryDatacenter }: ControllerSettings): boolean {
-  return primaryDatacenter !== '' && primaryDatacenter !== datacenter
+/** Whether this datacenter joins by invitation, and therefore has no global token. */
+export const isInvited = ({ invitation }: ControllerSettings): boolean => invitation.secretName !== ''
+
+/**
+ * Whether the release was installed as a secondary. That decides which Secrets it has and how its ACL objects are
+ * named, even after a promotion.
+ */
+export function isSecondary(settings: ControllerSettings): boolean {
+  const { datacenter, primaryDatacenter } = settings
+  return isInvited(settings) || (primaryDatacenter !== '' && primaryDatacenter !== datacenter)
 }
+
+/** Whether the release has what federation requires. The settings do not say whether federation is enabled. */
+export const mayFederate = ({ tls, meshGateway }: ControllerSettings): boolean => tls.enabled && meshGateway.enabled

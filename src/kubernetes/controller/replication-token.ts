@@ -1,0 +1,44 @@
+/**
+ * Reconciles the replication token that the primary hands out in the federation secret.
+ */
+import { type Random, uuid } from '#base'
+import type { HttpClient } from '#client'
+import { secretNames } from '../api/object-names.ts'
+import { kubernetesError } from '../errors.ts'
+import { REPLICATION_POLICY } from './acl-objects.ts'
+import { createToken, isKnownToken, reconcilePolicy } from './acl-setup.ts'
+import { generatedNames } from './secret-ownership.ts'
+import type { Secrets } from './secrets.ts'
+import type { ControllerSettings } from './settings.ts'
+import { readRotatedReplicationToken, readSecretsStatus } from './trust-api.ts'
+
+/**
+ * Creates the token from its Secret. Once the federation has had a rotation, which every eviction starts too, an unknown
+ * token may have been revoked on purpose. It is then replaced, and never created again.
+ *
+ * @param client - a client with the management token
+ * @throws REPLICATION_TOKEN_REVOKED
+ */
+export async function reconcileReplicationToken(
+  settings: ControllerSettings,
+  client: HttpClient,
+  { secrets, random }: { readonly secrets: Secrets; readonly random: Random },
+): Promise<void> {
+  const key = secretNames(settings).replicationToken
+  const held = secrets.required(key)
+  await reconcilePolicy(client, REPLICATION_POLICY)
+  if (await isKnownToken(client, held)) return
+  // Read second, so that this includes whatever has deleted the token.
+  const status = await readSecretsStatus(client)
+  if (!status?.Rotation) return await createToken(client, held, REPLICATION_POLICY)
+  // During a rotation, rotated-secrets.ts updates the Secret.
+  if (status.Step !== '') return
+  const { secretName: secret, secretKey } = key
+  if (!secrets.canUpdate(secret)) throw kubernetesError('REPLICATION_TOKEN_REVOKED', { secret, key: secretKey })
+  let token = await readRotatedReplicationToken(client)
+  if (token === undefined || !(await isKnownToken(client, token))) {
+    token = uuid(random)
+    await createToken(client, token, REPLICATION_POLICY)
+  }
+  await secrets.update(key, token, generatedNames(settings).includes(secret))
+}

@@ -1,0 +1,58 @@
+/**
+ * Reads the state of federation trust from the servers. During an upgrade, the servers may not have these routes yet.
+ */
+import { HanseError } from '#base'
+import type { ApiResource, HttpClient } from '#client'
+import { listOf } from '#client'
+import { type Infer, SecretsStatus, string, struct } from '#codec'
+
+export const SECRETS_STATUS: ApiResource<SecretsStatus> = {
+  path: '/v1/internal/kubernetes-secrets',
+  kind: SecretsStatus,
+}
+
+const REPLICATION_TOKEN = {
+  path: '/v1/federation/replication-token',
+  kind: struct('ReplicationToken', { SecretID: string }),
+}
+
+/** The fields of GET /v1/federation/members that the controller and `hanse k8s` use. */
+export const Members = struct('Members', {
+  Members: listOf(struct('Member', { Datacenter: string, Status: string, JoinedBy: string })),
+})
+
+const ServerCAs = struct('ServerCAs', { CertPEM: string, KeyPEM: string })
+export type ServerCAs = Infer<typeof ServerCAs>
+
+/** Servers respond with these statuses if they lack a route, or if the federation has no trust record. */
+const UNSUPPORTED = [400, 404, 501]
+
+async function readIfSupported<T>(client: HttpClient, resource: ApiResource<T>): Promise<T | undefined> {
+  try {
+    return await client.get(resource)
+  } catch (error) {
+    if (error instanceof HanseError && UNSUPPORTED.includes(Number(error.facts['statusCode']))) return undefined
+    throw error
+  }
+}
+
+export const readSecretsStatus = (client: HttpClient): Promise<SecretsStatus | undefined> =>
+  readIfSupported(client, SECRETS_STATUS)
+
+/** Returns the replication token that a rotation has created; undefined if there has been no such rotation. */
+export async function readRotatedReplicationToken(client: HttpClient): Promise<string | undefined> {
+  return (await readIfSupported(client, REPLICATION_TOKEN))?.SecretID || undefined
+}
+
+/** Returns the trusted server CAs, the active one first, and the active one's key if the primary's store has it. */
+export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined> =>
+  readIfSupported(client, { path: '/v1/federation/server-ca', kind: ServerCAs })
+
+/** Returns the datacenters that have no use for a global token: those that were invited, have left or were evicted. */
+export async function readDatacentersWithoutGlobalTokens(client: HttpClient): Promise<readonly string[]> {
+  const members = (await readIfSupported(client, { path: '/v1/federation/members', kind: Members }))?.Members ?? []
+  const withSecret = members.filter(({ Status, JoinedBy }) => Status === 'active' && JoinedBy !== 'invitation')
+  return members
+    .map(({ Datacenter }) => Datacenter)
+    .filter((name) => !withSecret.some((each) => each.Datacenter === name))
+}
