@@ -287,6 +287,16 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
   },
+  'Federation trust': {
+    'GET /v1/federation/rotation': [
+      'Returns the rotation in progress, or the last one. With `?target=` and optionally `&compromised`, also returns the plan for that target.',
+      'operator:read; also acl:read with `compromised`',
+    ],
+    'PUT /v1/federation/rotation': [
+      'Starts the rotation of `Target` (`hanse federation rotate`). If `Compromised` covers tokens, `ManagementSecretID` must be a new UUID, which becomes the management token.',
+      'acl:write and operator:write',
+    ],
+  },
   'Internal: federation and proxies': {
     'GET /v1/internal/ready': ['Readiness probe. Succeeds if this server has a known leader.', 'none'],
     'GET /v1/internal/federation-status': ['Returns the report of `hanse federation status`.', 'agent:read'],

@@ -27,6 +27,7 @@ import { kvRoutes } from './routes/kv.ts'
 import { operatorRoutes } from './routes/operator.ts'
 import { peeringRoutes } from './routes/peering.ts'
 import { queryRoutes } from './routes/query.ts'
+import { rotationRoutes } from './routes/rotation.ts'
 import { sessionRoutes } from './routes/session.ts'
 import { snapshotRoutes } from './routes/snapshot.ts'
 import { summaryRoutes } from './routes/summaries.ts'
@@ -106,6 +107,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
       ...keyringRoutes(context),
       ...operatorRoutes(context),
       ...peeringRoutes(context),
+      ...rotationRoutes(context),
       ...snapshotRoutes(context),
       ...troubleshootRoutes(context, agent),
       ...uiTopologyRoutes(context),

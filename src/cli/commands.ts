@@ -194,6 +194,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Generates a secondary datacenter’s configuration from the federation secret',
     load: () => import('./federation/import.ts'),
   },
+  'federation rotate': {
+    summary: 'Replaces gossip keys, CAs or replication credentials in all datacenters',
+    load: () => import('./federation/rotate.ts'),
+  },
   'federation secret': {
     summary: 'Exports the federation secret that secondary datacenters need to join',
     load: () => import('./federation/secret.ts'),

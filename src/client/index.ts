@@ -17,4 +17,5 @@ export {
 export { LoginClient, type LoginOptions } from './login-client.ts'
 export * from './resources.ts'
 export * from './response-schemas.ts'
+export { ROTATION, rotationIdOf } from './rotation.ts'
 export { watchWithRetry } from './watch-with-retry.ts'

@@ -322,6 +322,13 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     path: 'entrance',
   },
   'GET /v1/internal/ui/gateway-intentions/': { needs: [exit('read'), intentions('read')], path: 'exit' },
+  'GET /v1/federation/rotation': { needs: [operator('read')], shows: /not federated/, status: 400 },
+  'PUT /v1/federation/rotation': {
+    needs: [acl('write'), operator('write')],
+    body: { Target: 'gossip' },
+    shows: /not federated/,
+    status: 400,
+  },
   'GET /v1/internal/federation-states': { needs: [operator('read')] },
   'GET /v1/internal/federation-states/mesh-gateways': { needs: [node('read'), on('service', 'mesh-gateway')('read')] },
   'GET /v1/internal/federation-state/': { needs: [operator('read')], path: 'dc9' },

@@ -194,6 +194,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Coordinate.Update': { needs: [node('write')], args: { ...ON_LEDGER, Coord: coordinate } },
   'Federation.Report': { open: 'a member authenticates with its certificate and credential' },
   'Federation.ReportChanged': { open: 'it only triggers a report that would be gathered a moment later anyway' },
+  'Federation.Rotate': { needs: [acl('write'), operator('write')], args: { Target: 'gossip' }, shows: FAILED },
+  'Federation.Rotation': { needs: [operator('read')], shows: FAILED },
   'Federation.SecretsCheck': { needs: [operator('write')], shows: DONE },
   'Federation.SecretsStatus': { needs: [operator('read')], shows: DONE },
   'Federation.ServerReport': { open: 'it tells the servers of the datacenter which certificates are in use' },

@@ -5,11 +5,13 @@
 import type { TrustCore } from '../trust-core.ts'
 import { gossipRotation } from './gossip-rotation.ts'
 import { RotationDriver } from './rotation-driver.ts'
+import { rotationOperations } from './rotation-operations.ts'
 import { waitingForSecrets } from './settled.ts'
 
 export function addRotations(core: TrustCore): RotationDriver {
   const driver = new RotationDriver({ ...core.dependencies, unsettled: () => waitingForSecrets(core) })
   driver.register('gossip', gossipRotation(core))
   core.addTask('primary', (signal) => void driver.run(signal))
+  core.addOperations(...Object.values(rotationOperations(core, driver)))
   return driver
 }

@@ -1,0 +1,40 @@
+/**
+ * /v1/federation/rotation: plans, starts and shows a rotation of the federation's trust material.
+ */
+import { RotateBody, RotateRequest, RotationStatus, RotationStatusRequest } from '#codec'
+import { apiError } from '../errors.ts'
+import { type ApiRequest, decodeBody, parseBool } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { call, type Route } from '../http/route.ts'
+import type { RouteContext } from './read-route.ts'
+
+/** The body has a target, a digest and a token. */
+const MAX_BODY_BYTES = 4 * 1024
+
+export function rotationRoutes({ endpoints }: RouteContext): Route[] {
+  /** The federation owns these operations, and registers them with the endpoints. */
+  const respond = async (name: string, args: RotationStatusRequest | RotateRequest, request: ApiRequest) => {
+    const operation = [...endpoints.operations].find((each) => each.name === name)
+    if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
+    const status = (await endpoints.call(operation, args, request)) as RotationStatus
+    return jsonResponse(RotationStatus.toJson(status), request.pretty)
+  }
+  const methods = {
+    GET: call(async (request) => {
+      const choice = { Target: request.query.get('target') ?? '', Compromised: isCompromised(request) }
+      return await respond('Federation.Rotation', RotationStatusRequest.of(choice), request)
+    }),
+    PUT: call(async (request) => {
+      const body = decodeBody(RotateBody, await request.body(MAX_BODY_BYTES), { type: 'structs.RotateBody', path: '' })
+      return await respond('Federation.Rotate', RotateRequest.of(body), request)
+    }),
+  }
+  return [{ pattern: '/v1/federation/rotation', methods, rejectsParams: 'nothing' }]
+}
+
+function isCompromised({ query }: ApiRequest): boolean {
+  const text = query.get('compromised')
+  const value = text === null ? false : text === '' || parseBool(text)
+  if (value !== undefined) return value
+  throw apiError('BAD_PARAMETER', { text: `Error parsing compromised: invalid value ${JSON.stringify(text)}` })
+}

@@ -1,0 +1,79 @@
+/**
+ * Prints the progress of a rotation until it is complete. The primary runs the rotation, so this only observes.
+ */
+import { messageOf, sleep, systemClock } from '#base'
+import { type HttpClient, ROTATION } from '#client'
+import { type RotationStatus, ZERO_TIME } from '#codec'
+import type { CommandContext } from '../command.ts'
+import { closingText, stepText, waitText } from './rotation-text.ts'
+
+const POLL_MS = 250
+/** Most steps wait for a moment. A wait is printed once it has lasted this long, and then polled less often. */
+const NOTICEABLE_WAIT_MS = 1_500
+/** How long the primary may fail to respond, which is enough for a restart or an election. */
+const MAX_OUTAGE_MS = 120_000
+const CONTINUES = 'The primary continues the rotation. To follow it, run this command again.'
+
+type Output = Pick<CommandContext, 'print' | 'warn' | 'signal'>
+
+/** @returns the exit status */
+export async function followRotation(client: HttpClient, first: RotationStatus, output: Output): Promise<number> {
+  const { signal, print, warn } = output
+  const progress = new Progress(print)
+  let status = first
+  let failingSinceMs: number | undefined
+  while (status.Rotation !== null) {
+    const isSlow = progress.show(status.Rotation)
+    if (status.Rotation.FinishedAt !== ZERO_TIME) {
+      print(`\n${closingText(status.Remaining ?? [])}`)
+      return 0
+    }
+    try {
+      await sleep(systemClock, isSlow ? NOTICEABLE_WAIT_MS : POLL_MS, signal)
+      status = await client.get(ROTATION, { signal })
+      failingSinceMs = undefined
+    } catch (error) {
+      if (failingSinceMs === undefined && !signal.aborted) warn(`Failed to read the progress: ${messageOf(error)}`)
+      failingSinceMs ??= systemClock.nowMs()
+      if (!signal.aborted && systemClock.nowMs() - failingSinceMs < MAX_OUTAGE_MS) continue
+      warn(CONTINUES)
+      return 1
+    }
+  }
+  warn('The primary no longer has this rotation, for example after a snapshot restore. Run this command again.')
+  return 1
+}
+
+/** Prints each step and each lasting wait once. */
+class Progress {
+  readonly #print: Output['print']
+  #id: string | undefined
+  /** The index of the first step that has not been printed. */
+  #next = 0
+  #stepSinceMs = 0
+  #waits: readonly string[] = []
+
+  constructor(print: Output['print']) {
+    this.#print = print
+  }
+
+  /** @returns whether the current step has lasted noticeably long */
+  show({ ID, Steps, Done, WaitingFor }: NonNullable<RotationStatus['Rotation']>): boolean {
+    const steps = Steps ?? []
+    if (ID !== this.#id) {
+      if (this.#id !== undefined) this.#print('Another rotation has replaced this one:')
+      this.#id = ID
+      this.#next = 0
+    }
+    for (; this.#next <= Done && this.#next < steps.length; this.#next++) {
+      this.#print(stepText(steps, this.#next))
+      this.#stepSinceMs = systemClock.nowMs()
+      this.#waits = []
+    }
+    if (systemClock.nowMs() - this.#stepSinceMs < NOTICEABLE_WAIT_MS) return false
+    const waits = (WaitingFor ?? []).map(waitText)
+    for (const line of waits) if (!this.#waits.includes(line)) this.#print(line)
+    this.#waits = waits
+    return true
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and follows its progress.
+ */
+import { HttpClient, ROTATION, rotationIdOf } from '#client'
+import { type RotationPlan, type RotationStatus, ZERO_TIME } from '#codec'
+import { AgentApi } from '../agent-api.ts'
+import { CLIENT_FLAGS, clientOptions } from '../api-flags.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { confirm } from '../confirm.ts'
+import { cliError } from '../errors.ts'
+import { followRotation } from './follow-rotation.ts'
+import { ManagementTokenFile } from './management-token-file.ts'
+import { planText } from './rotation-text.ts'
+
+const DEFAULT_TOKEN_FILE = 'new-management.token'
+
+export const command: Command = {
+  name: 'federation rotate',
+  usage: 'gossip|server-ca|mesh-root|replication|all',
+  help: `Shows the plan, asks for confirmation if it runs in a terminal, and reports progress. The primary runs the rotation, and waits for
+datacenters that are unreachable. If the command is interrupted, the rotation continues: run the command again to follow it.
+
+With -compromised, the old material is dropped as soon as nothing uses it, and the rotation also covers everything that an attacker
+could fetch with it. For "replication" and "all", that includes ACL tokens: the command writes a new management token to a file, and
+the primary then revokes the token that you used.`,
+  args: [1, 1],
+  flagsAnywhere: true,
+  flags: {
+    ...CLIENT_FLAGS,
+    compromised: { kind: 'bool', help: 'Treat the old material as stolen. Replaces a rotation that is in progress' },
+    'new-token-file': {
+      kind: 'string',
+      value: 'file',
+      help: `File that receives the new management token with -compromised (default: ${DEFAULT_TOKEN_FILE})`,
+    },
+    'dry-run': { kind: 'bool', help: 'Only show the plan' },
+    'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
+  },
+  async run(context) {
+    const { flags } = context
+    if (flags.has('new-token-file') && !flags.bool('compromised')) {
+      throw cliError('ARGUMENTS', { message: 'The flag -new-token-file requires -compromised' })
+    }
+    const clients: HttpClient[] = []
+    const connect: Connect = (token) => {
+      const client = new HttpClient({ ...clientOptions(context), ...(token === undefined ? {} : { token }) })
+      clients.push(client)
+      return client
+    }
+    try {
+      return await rotate(context, connect)
+    } finally {
+      for (const client of clients) client.close()
+    }
+  },
+}
+
+/** Creates a client with the given token, or with the operator's. */
+type Connect = (token?: string) => HttpClient
+
+async function rotate(context: CommandContext, connect: Connect): Promise<number> {
+  const { flags, print, signal } = context
+  const [Target = ''] = context.args
+  const Compromised = flags.bool('compromised')
+  const file = new ManagementTokenFile(flags.string('new-token-file') ?? DEFAULT_TOKEN_FILE)
+  const resumed = Compromised && !flags.bool('dry-run') ? await resume(context, connect, file) : undefined
+  if (resumed !== undefined) return resumed
+
+  const client = connect()
+  const agent = new AgentApi(client, signal)
+  const query = { target: Target, compromised: Compromised }
+  const { Plan: plan, ...status } = await agent.get('Error planning the rotation', ROTATION, query)
+  if (plan === null) throw cliError('ARGUMENTS', { message: `The target must be one of ${command.usage}` })
+  if (plan.Action === 'attach' && !flags.bool('dry-run')) {
+    print('This rotation is already in progress.')
+    return await followRotation(client, { ...status, Plan: null }, context)
+  }
+  print(`${planText(plan, file.path)}\n`)
+  const refusal = await refusalOf(plan, file, context)
+  if (refusal !== undefined) return refusal
+
+  const secret = plan.ReplacesManagementToken ? file.prepare() : undefined
+  const body = { Target, Compromised, RecipientsDigest: plan.RecipientsDigest, ManagementSecretID: secret ?? '' }
+  const started = await agent.write('Error starting the rotation', 'PUT', ROTATION, body)
+  if (secret === undefined) return await followRotation(client, started, context)
+  return await followWithNewToken(connect(secret), started, file, context)
+}
+
+/** Returns the exit status if the plan is not to be carried out. @throws FILE_EXISTS */
+async function refusalOf(
+  plan: RotationPlan,
+  file: ManagementTokenFile,
+  context: CommandContext,
+): Promise<number | undefined> {
+  if (plan.PreventedBy?.length) {
+    context.warn(
+      'Nothing was rotated. Upgrade or evict the datacenters that prevent the rotation, or choose another target.',
+    )
+    return 1
+  }
+  if (context.flags.bool('dry-run')) return 0
+  if (plan.ReplacesManagementToken) file.requireUsable()
+  if (await confirm(context, 'Start the rotation?')) return undefined
+  context.warn('Nothing was rotated')
+  return 1
+}
+
+/**
+ * Follows the rotation that created the token in the file. The operator's own token no longer works then.
+ *
+ * @returns the exit status, or undefined if the file does not belong to the primary's rotation
+ */
+async function resume(context: CommandContext, connect: Connect, file: ManagementTokenFile) {
+  const secret = file.read()
+  if (secret === undefined) return undefined
+  const client = connect(secret)
+  // The primary rejects a token that it has never created. The next request reports any other error.
+  const status = await client.get(ROTATION, { signal: context.signal }).catch(() => undefined)
+  if (status?.Rotation?.ID !== rotationIdOf(secret)) return undefined
+  const { FinishedAt } = status.Rotation
+  if (FinishedAt === ZERO_TIME) {
+    context.print('This rotation is already in progress.')
+    return await followWithNewToken(client, status, file, context)
+  }
+  // The operator may be responding to a new leak, and must not take the old result for a new rotation.
+  if (!file.isPending) {
+    const message = `Nothing was rotated: "${file.path}" is from the rotation that finished at ${FinishedAt}. To rotate again, name another file with -new-token-file`
+    throw cliError('ARGUMENTS', { message })
+  }
+  context.print(`The interrupted rotation finished at ${FinishedAt}.`)
+  return await followWithNewToken(client, status, file, context)
+}
+
+async function followWithNewToken(
+  client: HttpClient,
+  status: RotationStatus,
+  file: ManagementTokenFile,
+  context: CommandContext,
+): Promise<number> {
+  file.accepted()
+  context.print(`From now on, use the management token in "${file.path}".`)
+  const exit = await followRotation(client, status, context)
+  if (exit === 0) file.finished()
+  return exit
+}

@@ -1,0 +1,73 @@
+/**
+ * The text that `hanse federation rotate` prints: the plan, the steps and the closing notes. Pure.
+ */
+import { escapeControlCharacters } from '#base'
+import type { RotationPlan, RotationWait } from '#codec'
+import { columns } from '../columns.ts'
+
+const STEP_DESCRIPTIONS: Readonly<Record<string, string>> = {
+  'tokens:distribute': 'create the new management token',
+  'tokens:activate': 'revoke the exposed tokens',
+  'tokens:retire': 'wait until every datacenter rejects them',
+  'replication:distribute': 'issue new replication tokens and member credentials',
+  'replication:activate': 'replicate with the new credentials',
+  'replication:retire': 'revoke the old credentials',
+  'server-ca:distribute': 'make every server trust a new server CA',
+  'server-ca:activate': 'issue new server certificates',
+  'server-ca:retire': 'stop trusting the old server CA',
+  'mesh-root:distribute': 'make every proxy trust a new mesh root',
+  'mesh-root:activate': 'issue new intermediates and service certificates',
+  'mesh-root:retire': 'withdraw the old mesh root',
+  'gossip:distribute': 'install the new gossip keys',
+  'gossip:activate': 'encrypt with the new gossip keys',
+  'gossip:retire': 'remove the old gossip keys',
+}
+
+const ACTIONS: Readonly<Record<string, string>> = {
+  queue: 'Another rotation is in progress. The new steps run after its steps.',
+  supersede: 'This rotation replaces the one that is in progress, and starts its unfinished targets again.',
+}
+
+/** Formats a section, or nothing if it has no rows. Names and reasons come from other datacenters. */
+function section(title: string, rows: readonly (readonly string[])[]): readonly string[] {
+  const cells = rows.map((row) => ['', ...row.map((cell) => escapeControlCharacters(cell))])
+  return rows.length === 0 ? [] : [`${title}\n${columns(cells)}`]
+}
+
+export function planText(plan: RotationPlan, tokenFile: string): string {
+  const steps = (plan.Steps ?? []).map((step) => [step, STEP_DESCRIPTIONS[step] ?? ''])
+  const recipients = (plan.Recipients ?? []).map(({ Datacenter, JoinedBy, Gateways }) => [
+    Datacenter,
+    JoinedBy,
+    Gateways?.join(', ') || 'no mesh gateway is known',
+  ])
+  const obstacles = (plan.PreventedBy ?? []).map(({ Target, Datacenter, Reason }) => [Target, Datacenter, Reason])
+  const action = ACTIONS[plan.Action]
+  return [
+    ...(action === undefined ? [] : [action]),
+    ...section('Steps:', steps),
+    ...section('The new material goes to these datacenters and mesh gateways:', recipients),
+    ...section(
+      'Revoked:',
+      (plan.Revokes ?? []).map((text) => [text]),
+    ),
+    ...(plan.ReplacesManagementToken ? [`The new management token is written to "${tokenFile}".`] : []),
+    ...section('Prevented:', obstacles),
+  ].join('\n\n')
+}
+
+/** @param index - counts from 0 */
+export function stepText(steps: readonly string[], index: number): string {
+  const step = steps[index] ?? ''
+  const description = STEP_DESCRIPTIONS[step]
+  return `[${index + 1}/${steps.length}] ${escapeControlCharacters(step)}${description ? `: ${description}` : ''}`
+}
+
+export function waitText({ Datacenter, Reason }: RotationWait): string {
+  return escapeControlCharacters(`      waiting for ${Datacenter}: ${Reason}`)
+}
+
+export function closingText(remaining: readonly string[]): string {
+  const rows = remaining.map((text) => [`- ${text}`])
+  return ['The rotation is complete.', ...section('What remains to be done:', rows)].join('\n\n')
+}

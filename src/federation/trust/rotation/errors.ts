@@ -1,0 +1,27 @@
+/**
+ * Errors of requests to rotate the federation's trust material.
+ */
+import { errorTable } from '#base'
+
+export const rotationError = errorTable({
+  ROTATION_TARGET_UNKNOWN: {
+    status: 400,
+    message: ({ target }: { target: string }) =>
+      `Cannot rotate ${JSON.stringify(target)}: the target must be gossip, server-ca, mesh-root, replication or all`,
+  },
+  ROTATION_PREVENTED: {
+    status: 409,
+    message: ({ target, obstacles }: { target: string; obstacles: string }) => `Cannot rotate ${target}: ${obstacles}`,
+    hint: () => 'upgrade or evict these datacenters, or follow docs/operating/keys-and-certificates.md',
+  },
+  ROTATION_RECIPIENTS_CHANGED: {
+    status: 409,
+    message: () => 'Cannot start the rotation: the members or their mesh gateways have changed since the plan was made',
+    hint: () => 'run the command again, and check the new plan',
+  },
+  ROTATION_SECRET_INVALID: {
+    status: 400,
+    message: ({ reason }: { reason: string }) => `Cannot start the rotation: ManagementSecretID ${reason}`,
+    hint: () => 'hanse federation rotate generates this secret and stores it in a file',
+  },
+})

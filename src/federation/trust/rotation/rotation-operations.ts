@@ -1,0 +1,112 @@
+/**
+ * The RPCs with which an operator plans, starts and observes a rotation. They run in the primary.
+ */
+import { isUuid } from '#acl'
+import { uuid } from '#base'
+import { rotationIdOf } from '#client'
+import { RotateRequest, RotationStatus, RotationStatusRequest } from '#codec'
+import type { CallContext, CallOperation } from '#endpoints'
+import type { WriteTx } from '#state'
+import type { TrustCore } from '../trust-core.ts'
+import { rotationError } from './errors.ts'
+import type { RotationDriver } from './rotation-driver.ts'
+import { changeFor, type PlanInputs, planRotation, remainingAfter } from './rotation-plan.ts'
+import { withRotation } from './rotation-record.ts'
+
+export function rotationOperations(
+  core: TrustCore,
+  driver: RotationDriver,
+): {
+  readonly status: CallOperation<RotationStatusRequest, RotationStatus>
+  readonly rotate: CallOperation<RotateRequest, RotationStatus>
+} {
+  const inputsOf = ({ state, acl }: CallContext): PlanInputs => ({
+    trust: core.requireRecord(),
+    states: state.read((tx) => tx.federationStates.all()).value,
+    acls: acl.enabled,
+    outlookOf: (target, compromised) => driver.rotationOf(target)?.outlook?.({ compromised }) ?? {},
+  })
+  const statusOf = (inputs: PlanInputs): RotationStatus => {
+    const { Rotation } = inputs.trust
+    return RotationStatus.of({ Rotation, Remaining: Rotation ? remainingAfter(Rotation, inputs) : [] })
+  }
+  // The leader has every step that it has completed, so progress never appears to go back.
+  const shared = {
+    reply: RotationStatus,
+    scope: 'primary',
+    onLeader: true,
+    checkSent: () => core.requireSupport(),
+  } as const
+  return {
+    status: {
+      ...shared,
+      name: 'Federation.Rotation',
+      access: 'call',
+      args: RotationStatusRequest,
+      authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
+      async run(context, args) {
+        const inputs = inputsOf(context)
+        if (args.Target === '') return statusOf(inputs)
+        // The plan names tokens.
+        if (args.Compromised) context.permissions.need(context.permissions.allows.aclRead(), 'acl:read')
+        return { ...statusOf(inputs), Plan: planRotation(args, inputs) }
+      },
+    },
+    rotate: {
+      ...shared,
+      name: 'Federation.Rotate',
+      access: 'write',
+      args: RotateRequest,
+      authorize(_, permissions) {
+        permissions.need(permissions.allows.aclWrite(), 'acl:write')
+        permissions.need(permissions.allows.operatorWrite(), 'operator:write')
+      },
+      async run(context, args) {
+        const inputs = inputsOf(context)
+        const { ManagementSecretID: secret } = args
+        const id = secret === '' ? uuid(context.random) : rotationIdOf(secret)
+        if (inputs.trust.Rotation?.ID === id) return statusOf(inputs)
+        checkRequest(args, inputs)
+        await context.state.write((tx) => record(tx, args, { id, driver, context }))
+        return statusOf(inputsOf(context))
+      },
+    },
+  }
+}
+
+/** @throws ROTATION_TARGET_UNKNOWN, ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID */
+function checkRequest(args: RotateRequest, inputs: PlanInputs): void {
+  const plan = planRotation(args, inputs)
+  if (plan.PreventedBy?.length) {
+    const obstacles = plan.PreventedBy.map(
+      ({ Target, Datacenter, Reason }) => `datacenter "${Datacenter}" prevents ${Target}: ${Reason}`,
+    )
+    throw rotationError('ROTATION_PREVENTED', { target: args.Target, obstacles: obstacles.join('; ') })
+  }
+  if (args.RecipientsDigest !== '' && args.RecipientsDigest !== plan.RecipientsDigest) {
+    throw rotationError('ROTATION_RECIPIENTS_CHANGED', {})
+  }
+  if (plan.ReplacesManagementToken && !isUuid(args.ManagementSecretID)) {
+    throw rotationError('ROTATION_SECRET_INVALID', { reason: 'must be a UUID, because all tokens are replaced' })
+  }
+  if (!plan.ReplacesManagementToken && args.ManagementSecretID !== '') {
+    throw rotationError('ROTATION_SECRET_INVALID', { reason: 'must be empty, because no token is replaced' })
+  }
+}
+
+/** @throws ROTATION_SECRET_INVALID */
+function record(
+  tx: WriteTx,
+  args: RotateRequest,
+  { id, driver, context }: { readonly id: string; readonly driver: RotationDriver; readonly context: CallContext },
+): void {
+  const trust = tx.federationTrust()
+  const change = trust?.Rotation?.ID === id ? undefined : trust && changeFor(args, { trust, acls: context.acl.enabled })
+  if (change === undefined) return
+  const { ManagementSecretID: managementSecret, Compromised: compromised } = args
+  if (managementSecret !== '' && tx.aclTokens.bySecret(managementSecret) !== undefined) {
+    throw rotationError('ROTATION_SECRET_INVALID', { reason: 'is the secret of an existing token' })
+  }
+  tx.updateFederationTrust((before) => withRotation(before, { ...change, id, wallMs: context.wallMs() }))
+  for (const target of change.targets) driver.rotationOf(target)?.begin?.(tx, { id, compromised, managementSecret })
+}

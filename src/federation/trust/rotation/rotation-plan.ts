@@ -1,0 +1,129 @@
+/**
+ * Decides what an operator's request to rotate does, and what the operator has to do afterwards. Pure.
+ */
+import { createHash } from 'node:crypto'
+import { formatHostPort } from '#base'
+import { activeMembers } from '#ca'
+import { type FederationState, type FederationTrust, type Rotation, RotationPlan, type RotationRecipient } from '#codec'
+import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
+import type { RotationOutlook } from '../staged-rotation.ts'
+import { rotationError } from './errors.ts'
+import {
+  ROTATION_TARGETS,
+  type RotationRequest,
+  type RotationTarget,
+  runningRotation,
+  unfinishedTargets,
+  withRotation,
+} from './rotation-record.ts'
+
+export interface PlanInputs {
+  readonly trust: FederationTrust
+  readonly states: readonly FederationState[]
+  readonly acls: boolean
+  outlookOf(target: string, compromised: boolean): RotationOutlook
+}
+
+export interface RotationChoice {
+  readonly Target: string
+  readonly Compromised: boolean
+}
+
+/**
+ * Returns the targets that a request covers. Stolen material covers everything that its holder could fetch.
+ *
+ * @throws ROTATION_TARGET_UNKNOWN
+ */
+export function coveredTargets({ Target, Compromised }: RotationChoice, acls: boolean): readonly RotationTarget[] {
+  const all = ROTATION_TARGETS.filter((target) => target !== 'tokens' || (Compromised && acls))
+  if (Target === 'all') return all
+  const named = ROTATION_TARGETS.find((target) => target === Target && target !== 'tokens')
+  if (named === undefined) throw rotationError('ROTATION_TARGET_UNKNOWN', { target: Target.slice(0, 64) })
+  // A replication token can create any token, and so save a snapshot and list the gossip keys. Without ACLs, a server
+  // certificate is enough for that.
+  const opensAll = named === 'replication' || (named === 'server-ca' && !acls)
+  return Compromised && opensAll ? all : [named]
+}
+
+/**
+ * Returns the change that a request makes, or undefined if the rotation in progress already does what was asked.
+ *
+ * @throws ROTATION_TARGET_UNKNOWN
+ */
+export function changeFor(
+  choice: RotationChoice,
+  { trust, acls }: Pick<PlanInputs, 'trust' | 'acls'>,
+): Pick<RotationRequest, 'targets' | 'compromised'> | undefined {
+  const { Compromised: compromised } = choice
+  const targets = coveredTargets(choice, acls)
+  const running = runningRotation(trust)
+  const unfinished = unfinishedTargets(running)
+  const isCovered =
+    targets.every((target) => running?.Targets?.includes(target)) &&
+    targets.some((target) => unfinished.includes(target))
+  if (compromised) {
+    // An attacker can start a rotation too, and would then hold its management token. So tokens are always replaced.
+    const isSame = isCovered && running?.Compromised === true && !targets.includes('tokens')
+    return isSame ? undefined : { targets, compromised }
+  }
+  const missing = targets.filter((target) => !unfinished.includes(target))
+  return isCovered || missing.length === 0 ? undefined : { targets: missing, compromised }
+}
+
+/** @throws ROTATION_TARGET_UNKNOWN */
+export function planRotation(choice: RotationChoice, inputs: PlanInputs): RotationPlan {
+  const { trust, outlookOf } = inputs
+  const change = changeFor(choice, inputs)
+  const { Rotation: after } = change ? withRotation(trust, { ...change, id: '', wallMs: 0 }) : trust
+  const outlooks = (change?.targets ?? []).map((Target) => ({
+    Target,
+    ...outlookOf(Target, after?.Compromised === true),
+  }))
+  const Recipients = recipientsOf(inputs)
+  const duringAnother = choice.Compromised ? 'supersede' : 'queue'
+  return RotationPlan.of({
+    Action: change === undefined ? 'attach' : runningRotation(trust) ? duringAnother : 'start',
+    Targets: unfinishedTargets(after ?? undefined),
+    Steps: (after?.Steps ?? []).slice(after?.Done),
+    Recipients,
+    RecipientsDigest: createHash('sha256').update(JSON.stringify(Recipients)).digest('hex'),
+    PreventedBy: outlooks.flatMap(({ Target, preventedBy = [] }) => preventedBy.map((each) => ({ Target, ...each }))),
+    Revokes: outlooks.flatMap(({ revokes = [] }) => revokes),
+    ReplacesManagementToken: change?.targets.includes('tokens') === true,
+  })
+}
+
+function recipientsOf({ trust, states }: PlanInputs): readonly RotationRecipient[] {
+  return activeMembers(trust).map(({ Datacenter, JoinedBy }) => {
+    // Unhealthy gateways are listed too, because they receive traffic as soon as they recover.
+    const gateways = states
+      .find((state) => state.Datacenter === Datacenter)
+      ?.MeshGateways?.map((gateway) => ({ ...gateway, Checks: null }))
+    const addresses = gatewayAddresses(gateways, 'wan', 'federation-state')
+    const Gateways = [...new Set(addresses.map(({ host, port }) => formatHostPort(host, port)))].sort()
+    return { Datacenter, JoinedBy, Gateways }
+  })
+}
+
+/** Returns what the operator has to do after a rotation. */
+export function remainingAfter(rotation: Rotation, { trust, outlookOf }: PlanInputs): readonly string[] {
+  const targets = rotation.Targets ?? []
+  const members = activeMembers(trust)
+  const remaining = targets.flatMap((target) => outlookOf(target, rotation.Compromised).remaining ?? [])
+  const sharing = members.filter(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')
+  if (targets.includes('server-ca') && sharing.length > 0) {
+    remaining.push(
+      `The CA in the tls settings of ${namesOf(sharing)} was not replaced. It no longer counts between datacenters, but it still protects HTTPS, gRPC and RPC inside each of them. If its key was in a federation secret${rotation.Compromised ? ', the attacker has it' : ' that you want to retire'}: replace that CA as described in docs/operating/keys-and-certificates.md.`,
+    )
+  }
+  const absent = members.filter(({ Absent }) => Absent)
+  if (absent.length > 0) {
+    remaining.push(
+      `All servers of ${namesOf(absent)} have left the WAN pool, so the rotation did not wait for them. Evict each of these datacenters, and invite it again if it is to return.`,
+    )
+  }
+  return [...new Set(remaining)]
+}
+
+const namesOf = (members: readonly { readonly Datacenter: string }[]) =>
+  members.map(({ Datacenter }) => Datacenter).join(', ')
