@@ -57,6 +57,7 @@ import {
 import { Snapshots } from './snapshot/snapshots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 import { TokenResolver } from './token-resolver.ts'
+import { withWriteFence } from './write-fence.ts'
 
 /** Runs RPC operations, both for components inside this server and for incoming RPC calls. */
 export class Endpoints {
@@ -381,10 +382,9 @@ export class Endpoints {
       try {
         const context = this.#callContext(options, permissions, currentPermissions, isRetry)
         const member = isDelegatedWrite(operation.name) ? permissions.member : undefined
-        return await operation.run(
-          member ? { ...context, state: limitedToMember(context.state, member) } : context,
-          args,
-        )
+        const fenced = this.#writesGlobalData(operation, args) && withWriteFence(context.state, this.datacenter)
+        const state = member ? limitedToMember(fenced || context.state, member) : fenced
+        return await operation.run(state ? { ...context, state } : context, args)
       } catch (error) {
         // The call wrote nothing, and local state now includes every write acknowledged before the call, so retry with
         // the current permissions. The retry has no ACL preconditions, because otherwise a frequently changing policy
@@ -394,6 +394,11 @@ export class Endpoints {
         recordLatency(operation.name, startedMs, this.#options)
       }
     }
+  }
+
+  #writesGlobalData<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
+    if (operation.access !== 'write') return false
+    return operation.scope === 'primary' || operation.inPrimary?.(args, this.#facts) === true
   }
 
   /**

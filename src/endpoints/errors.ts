@@ -145,6 +145,12 @@ export const endpointError = errorTable({
       `Cannot run ${facts.operation} in "${facts.datacenter}": not the primary datacenter, which is "${facts.primaryDatacenter}"`,
     hint: () => 'Give all datacenters the same primary_datacenter',
   },
+  PRIMARY_CHANGING: {
+    status: 503,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot write global data: datacenter "${datacenter}" is handing the role of the primary over`,
+    hint: () => 'nothing was written; retry in a few seconds',
+  },
   KEY_TOO_LONG: {
     status: 400,
     message: ({ keyBytes, limitBytes }: { keyBytes: number; limitBytes: number }) =>

@@ -28,7 +28,7 @@ export function createPrimaryCaClient(
         MaxQueryTime: ROOTS_WAIT_NS,
       }
       const roots = await endpoints().call(connectCa.roots, DCSpecificRequest.of(request), { signal, internal: true })
-      await identity.check(roots)
+      await identity.check(roots, request.Datacenter)
       return roots
     },
     signIntermediate: (CSR) =>

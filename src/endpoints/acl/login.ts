@@ -35,6 +35,7 @@ import {
 } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
+import { requireNoWriteFence } from '../write-fence.ts'
 import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
 
 /** Limits on running and queued logins per auth method. */
@@ -111,6 +112,7 @@ export const login = writeOperation({
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
       // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
+      if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
       const isRenewal = Auth.Meta?.[RENEWAL_LOGIN_META] === 'true'
       const meta = isRenewal ? renewalMeta(Auth.Meta, identity) : Auth.Meta
       const dependencies = { stored, random, wallMs: clock.wallMs() }

@@ -15,6 +15,8 @@ const ROUTINE: ReadonlySet<string> = new Set([
   'ACL.ReplicationStatus',
   'ConfigEntry.ResolveServiceConfig',
   'ConnectCA.Roots',
+  'Federation.ExchangePromotion',
+  'Federation.ReplicaState',
   'Intention.Check',
 ])
 
@@ -34,6 +36,9 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
 
 const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
   member: ['Member'],
+  promote: ['Candidate', 'Notice.Primary'],
+  primaryLost: ['PrimaryLost'],
+  force: ['Force'],
   rotate: ['Target'],
   compromised: ['Compromised'],
   configWrite: ['ConfigWritePrefixes'],

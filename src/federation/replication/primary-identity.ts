@@ -74,21 +74,24 @@ export class PrimaryIdentity {
    */
   async confirm(endpoints: Endpoints, signal: AbortSignal): Promise<void> {
     const args = DCSpecificRequest.of({ Datacenter: this.#datacenter })
-    await this.check(await endpoints.call(connectCa.roots, args, { signal, internal: true }))
+    await this.check(await endpoints.call(connectCa.roots, args, { signal, internal: true }), args.Datacenter)
   }
 
   /**
    * @param roots - the primary's current CA roots
+   * @param source - the datacenter that has sent them
    * @throws PRIMARY_REPLACED, OWN_DATA
    */
-  async check(roots: PrimaryRoots): Promise<void> {
+  async check(roots: PrimaryRoots, source = this.#datacenter): Promise<void> {
+    // Recording the old primary's store under the new primary's name would make the new primary look replaced.
+    if (source !== this.#datacenter) throw new Error(`datacenter "${source}" is no longer the primary`)
     const { state, log } = this.#dependencies
     const found = primaryFingerprintOf(roots)
     const known = this.#known()
     if (known === undefined || !wasReplicated(known)) {
       // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
       // concurrently.
-      return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots)
+      return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots, source)
     }
     const isCopied = state.read((tx) => isSamePrimaryAsBefore(tx, known, roots)).value
     // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
@@ -105,7 +108,7 @@ export class PrimaryIdentity {
       state.read((tx) => hasOriginalAndMigratedAclObjects(tx, known)).value
     ) {
       await this.#write({ ...NO_REPLICATED_PRIMARY, ...this.#offerOf(found) }, known)
-      return this.check(roots)
+      return this.check(roots, source)
     }
     if (!isCopied) {
       await this.#offer(found, known)
@@ -115,7 +118,7 @@ export class PrimaryIdentity {
     const hasSaid = found.DataSet !== '' || known.DataOrigin !== ''
     const now = { ...found, DataOrigin: found.DataOrigin || (hasSaid ? UNKNOWN_ORIGIN : '') }
     if (known.Offered === '' && isSame(now, known)) return
-    if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.check(roots)
+    if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.check(roots, source)
     if (known.Offered === '') return
     log.info('the original primary is back; replication resumes', { cluster: found.ClusterID })
   }
