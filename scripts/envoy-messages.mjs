@@ -145,7 +145,7 @@ async function makeModules() {
     for (const file of found.map((name) => `${folder}/${name}`))
       if (/\.proto$/.test(file) && CURRENT.test(file)) load(file)
   }
-  for (const file of Object.keys(NEWER)) load(file)
+  for (const file of [...Object.keys(NEWER), 'xds/type/v3/typed_struct.proto']) load(file)
   const made = new Modules(protobuf, files)
   made.add(definitions)
   const ours = [...files.values()].map(({ name, package: of, messages, enums, needs }) => ({

@@ -50,7 +50,7 @@ export async function startLocalServices(
   const proxies = started.add(makeProxyConfigWatcher(options, dependencies, core, local, leafs), (running) =>
     running.close(),
   )
-  started.add(reportProxyTrust(dependencies, core, proxies, leafs), (running) => running.stop())
+  started.add(reportProxyTrust(options, dependencies, core, proxies, leafs), (running) => running.stop())
   return { local, events, leafs, proxies, envoys: new ConnectedProxies(dependencies) }
 }
 
@@ -112,13 +112,14 @@ function makeProxyConfigWatcher(
 
 /** Adds what this server's proxies trust to its report for the primary. */
 function reportProxyTrust(
+  { config: { datacenter } }: CoreOptions,
   { clock }: CoreDependencies,
   { state, federation: { trust } }: ServerCore,
   proxies: ProxyConfigWatcher,
   leafs: LeafCache | undefined,
 ): ProxyTrustReporter {
   const reporter = new ProxyTrustReporter({
-    ...{ state, clock, ledger: proxies.trust },
+    ...{ datacenter, state, clock, ledger: proxies.trust },
     cachedLeafKeyIds: () => leafs?.authorityKeyIds() ?? [],
     onChange: () => trust.reportChanged(),
   })

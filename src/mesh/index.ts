@@ -60,6 +60,7 @@ export {
   type EndpointSelection,
   isL7Protocol,
   PREPARED_QUERY_PREFIX,
+  parseServiceSpiffeId,
   parseUpstreamId,
   portSni,
   SIDECAR_RULES_CHECK_PREFIX,

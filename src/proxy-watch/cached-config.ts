@@ -96,7 +96,8 @@ export class CachedProxyConfig {
 
   async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
     const config = await this.#buildConfig(proxy)
-    const policy = this.#issuers.get([], (tx) => readIssuerPolicy(this.#factory.dependencies.state, tx))
+    const { dependencies, here } = this.#factory
+    const policy = this.#issuers.get([], (tx) => readIssuerPolicy(dependencies.state, tx, here.datacenter))
     return new ProxyConfigSnapshot(withIssuerPolicy(config, policy))
   }
 

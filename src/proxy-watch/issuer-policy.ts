@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { IdentityMemo } from '#base'
-import { issuerPolicyOf } from '#ca'
+import { isFormerMember, issuerPolicyOf } from '#ca'
 import type { FederationTrust } from '#codec'
 import type { ProxyIssuerPolicy } from '#mesh'
 import type { ReadTx, State } from '#state'
@@ -14,11 +14,12 @@ const latest = new IdentityMemo<{ trust: FederationTrust | undefined; policy: Pr
  * Returns the same object until the policy changes. Most changes of the trust record do not concern proxies, and must
  * not cause the resources of every proxy to be rendered again.
  */
-export function readIssuerPolicy(state: State, tx: ReadTx): ProxyIssuerPolicy | null {
+export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): ProxyIssuerPolicy | null {
   const known = latest.get([state], () => ({ trust: undefined, policy: null }))
   const trust = tx.federationTrust()
   if (trust === known.trust) return known.policy
-  const policy = proxyPolicyOf(trust)
+  // The record revokes a former member's own issuers, but its services must still be able to call each other.
+  const policy = isFormerMember(trust, datacenter) ? null : proxyPolicyOf(trust)
   known.trust = trust
   if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy
   return known.policy

@@ -58,6 +58,7 @@ test('a mesh gateway config has servers, services, their subsets, and the gatewa
     AccessLogs: AccessLogs.of(),
     Services: [],
     Servers: [{ Node: NODE, Address: '10.0.0.1', Port: 8300 }],
+    RevokedDatacenters: [],
     OtherDatacenters: [
       {
         Name: 'dc2',

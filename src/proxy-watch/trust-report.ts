@@ -23,6 +23,7 @@ const MAX_NAMED = 5
 const KINDS_WITH_CERTIFICATES = ['connect-proxy', 'terminating-gateway', 'ingress-gateway', 'api-gateway']
 
 export interface TrustReportSources {
+  readonly datacenter: string
   readonly state: State
   readonly clock: Clock
   readonly ledger: TrustLedger
@@ -51,10 +52,10 @@ export class ProxyTrustReporter {
 
   /** Returns the current report. It takes one pass over the proxies, and parses only new certificates. */
   report(): ProxyTrustReport {
-    const { state, ledger, cachedLeafKeyIds } = this.#sources
+    const { datacenter, state, ledger, cachedLeafKeyIds } = this.#sources
     const { value, watch } = state.read((tx) => ({
       roots: tx.caRoots()?.Roots ?? [],
-      policy: readIssuerPolicy(state, tx),
+      policy: readIssuerPolicy(state, tx, datacenter),
     }))
     this.#unwatch()
     this.#unwatch = this.#isStopped ? () => {} : watch.onFire(() => this.changed())

@@ -47,4 +47,9 @@ export const proxyError = errorTable({
     message: ({ address, identity, wanted }: { address: string; identity: string; wanted: readonly string[] }) =>
       `Failed to connect to "${address}": its certificate is for "${identity}": expected ${wanted.join(' or ')}`,
   },
+  SIDECAR_WRONG_ISSUER: {
+    status: 502,
+    message: ({ address, reason }: { address: string; reason: string }) =>
+      `Failed to verify the issuer of the endpoint "${address}": ${reason}`,
+  },
 })

@@ -8,6 +8,7 @@ import { messageOf } from '#base'
 import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
 import { withFurtherGroups } from './further-groups.ts'
+import { withIssuerChecks } from './issuer-checks.ts'
 import { jsonObject } from './resources/access-logs.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHybridKeyExchange } from './resources/key-exchange.ts'
@@ -44,7 +45,14 @@ const withRequiredOnly = <T extends Pick<SidecarConfig, 'Extensions'>>(config: T
   Extensions: config.Extensions.filter(({ Required }) => Required),
 })
 
-function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources {
+const customized = (proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources =>
+  withIssuerChecks(proxyConfig, withUserSettings(proxyConfig, settings, context), context.envoy)
+
+function withUserSettings(
+  proxyConfig: ProxyConfig,
+  settings: ListenerSettings,
+  context: RenderContext,
+): ProxyResources {
   const resources = renderResources(proxyConfig)
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
   if (!('Extensions' in proxyConfig)) return { ...resources, listeners }

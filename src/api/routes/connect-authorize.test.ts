@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { CAConfiguration, FederationMember } from '#codec'
 import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
@@ -59,4 +60,21 @@ test('an intention applies to callers from all datacenters or from its source da
   assert.equal((await answers('ns/default/dc/dc1/svc/shop')).Authorized, false)
   assert.equal((await answers('ns/default/dc/dc1/svc/web')).Authorized, false)
   assert.equal((await answers('gateway/mesh/dc/dc1')).Authorized, false)
+})
+
+test('a caller from an evicted datacenter is denied, whatever the intentions allow', async () => {
+  const authorize = async (datacenter: string) => {
+    const ClientCertURI = `spiffe://x.consul/ns/default/dc/${datacenter}/svc/hr`
+    const body = JSON.stringify({ Target: 'payroll', ClientCertURI })
+    return JSON.parse((await httpRequest(port, 'POST', '/v1/agent/connect/authorize', { body })).body.toString())
+  }
+  assert.equal((await authorize('dc3')).Authorized, true)
+  const Members = [FederationMember.of({ Datacenter: 'dc3', Status: 'evicted' })]
+  await all.dc1.state.write((tx) => {
+    tx.putCaRoots({ ClusterID: 'x', Roots: [], Configuration: CAConfiguration.of(), CreateIndex: 0, ModifyIndex: 0 })
+    tx.updateFederationTrust((trust) => ({ ...trust, Members }))
+  })
+  const denied = { Authorized: false, Reason: 'Datacenter "dc3" is no longer a member of the federation' }
+  for (const spelling of ['dc3', 'DC3', '%64c3']) assert.deepEqual(await authorize(spelling), denied)
+  assert.equal((await authorize('dc2')).Authorized, true)
 })

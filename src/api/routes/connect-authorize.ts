@@ -6,9 +6,10 @@
  *
  * Source: test/vectors/http-connect.json; the public reference of /v1/agent/connect.
  */
+import { foldCase } from '#base'
 import { parseSpiffeId, type SpiffeId } from '#ca'
-import { ConnectAuthorizeRequest, type Intention, IntentionQueryRequest } from '#codec'
-import { allowsWithoutIntention, intention, requireServiceWrite } from '#endpoints'
+import { ConnectAuthorizeRequest, DCSpecificRequest, type Intention, IntentionQueryRequest } from '#codec'
+import { allowsWithoutIntention, connectCa, intention, requireServiceWrite } from '#endpoints'
 import { evaluateIntentions } from '#mesh'
 import { apiError } from '../errors.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -27,6 +28,12 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
     const caller = parseClientIdentity(ClientCertURI)
     const shown = (Authorized: boolean, Reason: string) => jsonResponse({ Authorized, Reason }, request.pretty)
     if (caller.kind !== 'service') return shown(false, 'The caller is not a service')
+    const { IssuerPolicy } = await endpoints.call(connectCa.roots, DCSpecificRequest.of(), { internal: true })
+    const datacenter = foldCase(caller.datacenter)
+    // A former member's own services may still call each other.
+    const isRevoked =
+      datacenter !== endpoints.datacenter && IssuerPolicy?.RevokedDatacenters?.map(foldCase).includes(datacenter)
+    if (isRevoked) return shown(false, `Datacenter "${datacenter}" is no longer a member of the federation`)
     const found = evaluateIntentions(await intentionsAbout(Target), {
       source: caller.service,
       datacenter: caller.datacenter,

@@ -7,7 +7,14 @@
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import { compareTrustVersions } from '#ca'
-import { decode, encode, type FederationTrust, type MemberReport, type RotationWait } from '#codec'
+import {
+  decode,
+  encode,
+  type FederationTrust,
+  type MemberReport,
+  type RotationWait,
+  type ServerTrustReport,
+} from '#codec'
 import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
 import type { GossipEvent, GossipPool } from '#gossip'
 import type { State } from '#state'
@@ -185,6 +192,11 @@ export class TrustCore {
   contributeStaleSecrets(source: () => readonly string[]): void {
     this.#reporter.staleSecrets = source
     this.#reporter.changed()
+  }
+
+  /** Returns this server's current report. */
+  ownReport(): ServerTrustReport {
+    return this.#reporter.own()
   }
 
   reportChanged(): void {

@@ -80,6 +80,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
       return [{ Node: Node.Node, Address: Service.Address || Node.Address, Port: Service.Port }]
     }),
     Services: trustDomain === '' ? [] : services,
+    RevokedDatacenters: [],
     OtherDatacenters: Object.entries(gateways).flatMap(([Name, instances]) => {
       if (Name === datacenter) return []
       const forServers = (instances ?? []).filter(({ Service }) => carriesServers(Service))

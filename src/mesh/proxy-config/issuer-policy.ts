@@ -30,7 +30,14 @@ const clusters = new IdentityMemo<ResolvedCluster>()
 
 /** Returns the config unchanged if there is no policy. */
 export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerPolicy | null): ProxyConfig {
-  if (IssuerPolicy === null || config.Kind === 'mesh-gateway') return config
+  if (IssuerPolicy === null) return config
+  if (config.Kind === 'mesh-gateway') {
+    const { RevokedDatacenters } = IssuerPolicy
+    const OtherDatacenters = config.OtherDatacenters.filter(
+      ({ Name }) => !RevokedDatacenters.includes(Name.toLowerCase()),
+    )
+    return { ...config, OtherDatacenters, RevokedDatacenters }
+  }
   const denying = <T extends HasRules>(inbound: T) => withRevocationRules(inbound, config.TrustDomain, IssuerPolicy)
   if (config.Kind === 'terminating-gateway') return { ...config, IssuerPolicy, Services: config.Services.map(denying) }
   const Clusters = clusterLists.get([config.Clusters, IssuerPolicy], () =>

@@ -345,5 +345,6 @@ export const MeshGatewayProxyConfig: Struct<ruleset.MeshGatewayProxyConfig> = st
   Servers: items(GatewayServer),
   Services: items(GatewayService),
   OtherDatacenters: items(GatewayDatacenter),
+  RevokedDatacenters: jsonOmitEmpty(wireOmitEmpty(items(string))),
 })
 export type MeshGatewayProxyConfig = ruleset.MeshGatewayProxyConfig

@@ -381,6 +381,8 @@ export interface MeshGatewayProxyConfig {
   /** All services and subsets in the local datacenter. */
   readonly Services: readonly GatewayService[]
   readonly OtherDatacenters: readonly GatewayDatacenter[]
+  /** The datacenters that have left or were evicted. The built-in gateway closes its open connections to them. */
+  readonly RevokedDatacenters: readonly string[]
 }
 
 /** One bind address of a gateway. */

@@ -97,6 +97,7 @@ export class MeshGateway {
       retry: SOURCE_RETRY,
       onValue: (proxyConfig) => {
         this.gateway.setRoutes(routesFor(proxyConfig))
+        this.gateway.closeConnectionsTo(proxyConfig.RevokedDatacenters)
         this.#updates++
         this.#routed.resolve()
         this.#sourceError = undefined

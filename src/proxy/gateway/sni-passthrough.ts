@@ -235,6 +235,14 @@ export class SniGateway {
     }
   }
 
+  /** Destroys the open connections to these datacenters, whose names must be in lower case. */
+  closeConnectionsTo(datacenters: readonly string[]): void {
+    if (datacenters.length === 0) return
+    for (const connection of this.#open) {
+      if (datacenters.includes(connection.routed?.route.datacenter?.toLowerCase() ?? '')) connection.cut()
+    }
+  }
+
   /** Stops accepting connections, and resolves when the open connections have closed or the timeout expires. */
   async drain(timeoutMs: number): Promise<void> {
     this.#closing.abort()

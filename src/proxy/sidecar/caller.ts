@@ -1,15 +1,23 @@
 /**
  * Reads the peer's identity on an mTLS connection: the SPIFFE ID in its certificate.
  */
+import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import { summarizeCertificate } from '#codec'
 
-/**
- * Returns the SPIFFE ID of a verified certificate, or an empty string unless the certificate has exactly one URI SAN.
- * Several URI SANs are not accepted, because other implementations might pick a different URI.
- */
-export function peerSpiffeId(socket: TLSSocket): string {
+/** The peer of a connection, whose certificate chain TLS has verified. */
+export interface Peer {
+  readonly certificate: X509Certificate | undefined
+  /**
+   * Empty unless the certificate has exactly one URI SAN. Several URI SANs are not accepted, because other
+   * implementations might pick a different URI.
+   */
+  readonly spiffeId: string
+  readonly dnsNames: readonly string[]
+}
+
+export function peerOf(socket: TLSSocket): Peer {
   const certificate = socket.getPeerX509Certificate()
-  const [uri, ...more] = certificate ? summarizeCertificate(certificate).uris : []
-  return uri === undefined || more.length > 0 ? '' : uri
+  const { uris = [], dnsNames = [] } = certificate ? summarizeCertificate(certificate) : {}
+  return { certificate, spiffeId: uris.length === 1 ? uris[0]! : '', dnsNames }
 }

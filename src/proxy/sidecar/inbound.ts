@@ -24,10 +24,11 @@ import {
 } from '#mesh'
 import { clientAuthContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
 import { type Drainable, Relay, trackConnectForDrain } from '../relay.ts'
-import { peerSpiffeId } from './caller.ts'
+import { peerOf } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { APP_FAILURE, appAddress, appDestination, dialApp } from './local-app.ts'
 import { configForServerName } from './named-port.ts'
+import { PeerConnections } from './peer-connections.ts'
 import { Http1Requests, type LocalReply, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
@@ -69,6 +70,7 @@ interface InboundConnection {
 export class Inbound {
   readonly #dependencies: ProxyDependencies
   readonly #pending: PendingConnections
+  readonly #peers: PeerConnections
   readonly #http1 = new Http1Requests()
   /** The TCP sockets beneath the TLS connections, including those still in the handshake. */
   readonly #rawSockets = new Set<Socket>()
@@ -86,6 +88,7 @@ export class Inbound {
 
   constructor(dependencies: ProxyDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
+    this.#peers = new PeerConnections(dependencies.clock)
     const onRefused = (_: Socket, reason: string) => dependencies.refused(reason, `limits: ${count}, ${timeoutMs} ms`)
     this.#pending = new PendingConnections({ limit: count, timeoutMs, clock: dependencies.clock, onRefused })
   }
@@ -98,6 +101,7 @@ export class Inbound {
    */
   async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
     this.#ruleset = proxyConfig
+    this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#closeForbidden(proxyConfig)
     this.#limit(proxyConfig.Public.MaxInboundConnections || MAX_CONNECTIONS)
     const { Address, Port, Name } = proxyConfig.Public
@@ -125,6 +129,7 @@ export class Inbound {
   /** Stops listening and destroys all connections. */
   close(): void {
     this.stopListening()
+    this.#peers.stop()
     for (const socket of this.#rawSockets) socket.destroy()
   }
 
@@ -155,9 +160,16 @@ export class Inbound {
   }
 
   #accept(socket: TLSSocket): void {
+    const peer = peerOf(socket)
+    const refusal = this.#peers.admit(socket, peer)
+    if (refusal !== undefined) {
+      this.#dependencies.refused('issuer', refusal)
+      socket.destroy()
+      return
+    }
     const serverName = socket.servername || ''
     const proxyConfig = this.#ruleset && configForServerName(this.#ruleset, serverName)
-    const caller = peerSpiffeId(socket)
+    const caller = peer.spiffeId
     if (this.#ruleset && !proxyConfig) {
       this.#dependencies.refused(
         'port',

@@ -23,9 +23,10 @@ import { dialTls, listenOn, listenOnSocket, type TlsIdentity } from '#net'
 import { allApplied } from '../all-applied.ts'
 import { proxyError } from '../errors.ts'
 import { type Drainable, drain, Relay, trackConnectForDrain } from '../relay.ts'
-import { peerSpiffeId } from './caller.ts'
+import { peerOf } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { MAX_CONNECTIONS } from './inbound.ts'
+import { PeerConnections } from './peer-connections.ts'
 import { Http1Requests, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 import { UnreachableEndpoints } from './unreachable-endpoints.ts'
@@ -66,12 +67,14 @@ export class Outbound {
   readonly #sockets = new Set<Socket>()
   readonly drainables = new Set<Drainable>()
   readonly #unreachable: UnreachableEndpoints
+  readonly #peers: PeerConnections
   /** The endpoint of each dialed socket. */
   readonly #endpointOf = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
   #current: CurrentConfig | undefined
 
   constructor(dependencies: ProxyDependencies) {
     this.#dependencies = dependencies
+    this.#peers = new PeerConnections(dependencies.clock)
     this.#unreachable = new UnreachableEndpoints(dependencies.clock)
   }
 
@@ -83,6 +86,7 @@ export class Outbound {
    */
   async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
     this.#current = { proxyConfig, identity }
+    this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#unreachable.forgetUnhealthy(proxyConfig)
     const wanted = new Map(proxyConfig.Upstreams.map((upstream) => [keyOf(upstream), upstream]))
     for (const [name, open] of this.#open) {
@@ -103,6 +107,7 @@ export class Outbound {
   close(): void {
     for (const { server } of this.#open.values()) server.close()
     this.#open.clear()
+    this.#peers.stop()
     for (const socket of this.#sockets) socket.destroy()
   }
 
@@ -279,10 +284,14 @@ export class Outbound {
       timeoutMs: target.ConnectTimeoutMs,
       clock: this.#dependencies.clock,
     })
-    const identity = peerSpiffeId(socket)
-    if (target.SpiffeIDs.includes(identity)) return socket
+    const peer = peerOf(socket)
+    const identity = peer.spiffeId
+    const isExpected = target.SpiffeIDs.includes(identity)
+    const reason = isExpected ? this.#peers.admit(socket, peer) : undefined
+    if (isExpected && reason === undefined) return socket
     socket.destroy()
     const address = formatHostPort(endpoint.Address, endpoint.Port)
+    if (reason !== undefined) throw proxyError('SIDECAR_WRONG_ISSUER', { address, reason })
     throw proxyError('SIDECAR_WRONG_IDENTITY', { address, identity, wanted: target.SpiffeIDs })
   }
 }

@@ -16,6 +16,7 @@ import type { SidecarDependencies } from './dependencies.ts'
 import { ExposedListeners } from './exposed.ts'
 import { HANDSHAKE_LIMITS, type HandshakeLimits, Inbound } from './inbound.ts'
 import { Outbound } from './outbound.ts'
+import { asTrustAnchor } from './trust-anchor.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
 type Direction = keyof SidecarConfig['TLS']
@@ -89,7 +90,7 @@ export class Sidecar {
   #identityOf({ Leaf, Roots, TLS }: SidecarConfig, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {
-      ...{ caPem: Roots.join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM },
+      ...{ caPem: Roots.map(asTrustAnchor).join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM },
       minVersion: MinVersion === 'TLSv1_3' ? 'TLSv1.3' : 'TLSv1.2',
       cipherSuites: CipherSuites,
     }

@@ -6,6 +6,7 @@
 import type { PublicListener } from '#mesh'
 import { type HttpConnectionManagerOptions, httpConnectionManager } from './http-manager.ts'
 import { type Access, httpRbacFilter } from './intentions.ts'
+import { ISSUER_FILTER } from './issuer-rbac.ts'
 import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import type { Manager } from './listener-settings.ts'
@@ -46,7 +47,7 @@ export function inboundConnectionManager({
 /** The RBAC filter's name in an escape-hatch listener. */
 const ESCAPE_HATCH_RBAC_FILTER = 'connect_authz'
 /** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
-export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, REQUEST_READER]
+export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, REQUEST_READER, ISSUER_FILTER]
 
 /**
  * Applies intentions and the HTTP settings of the `mesh` config entry to the connection manager of an escape-hatch

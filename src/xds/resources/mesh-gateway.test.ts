@@ -17,6 +17,7 @@ const proxyConfig: MeshGatewayProxyConfig = {
   ExposesServers: true,
   Servers: ['Server-1', 'server-2'].map((Node) => ({ Node, Address: '10.0.0.2', Port: 8300 })),
   Services: [{ SNI: 'Web.default.dc1.internal.one.consul', Endpoints: [] }],
+  RevokedDatacenters: [],
   OtherDatacenters: [
     { Name: 'dc2', Gateways: [endpoint('a.example.com'), endpoint('192.0.2.1')], ServerGateways: [endpoint('a.com')] },
     { Name: 'dc3', Gateways: [endpoint('192.0.2.2')], ServerGateways: [] },

@@ -9,6 +9,7 @@
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
+import { checksIssuers, deniedCallers } from '../resources/issuer-rbac.ts'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   type LegacyConnections,
@@ -20,11 +21,20 @@ import {
 import { RetiredClusters } from './retired-clusters.ts'
 import { withRouteRbac } from './route-rbac.ts'
 import { CloseSchedule } from './schedule.ts'
-import { healthCheckRoutes, revocableServices, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
+import {
+  enforcesIntentions,
+  healthCheckRoutes,
+  revocableServices,
+  servicesLosingCallers,
+  withTcpClose,
+} from './tcp-close.ts'
 
 /** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
-export const withRevocation = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
-  withTcpClose(config, withRouteRbac(resources))
+export function withRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+  const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
+  const denied = policy && checksIssuers(policy) ? deniedCallers(config.TrustDomain, policy) : undefined
+  return withTcpClose(config, withRouteRbac(resources, denied))
+}
 
 /** The result of advancing the schedule. */
 export interface RevocationStep {

@@ -14,8 +14,15 @@ import { ADS } from '../resources/values.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 
-/** Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables. */
-export function withRouteRbac(resources: ProxyResources): ProxyResources {
+type Principal = Message<'envoy.config.rbac.v3.Principal'>
+type Rbac = Message<'envoy.extensions.filters.http.rbac.v3.RBAC'>
+
+/**
+ * Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables.
+ *
+ * @param denied - further callers to deny, which only the route tables name
+ */
+export function withRouteRbac(resources: ProxyResources, denied?: Principal): ProxyResources {
   const routes: RouteConfiguration[] = []
   /** The RBAC overrides for route tables that already use RDS, by table name. */
   const rdsOverrides = new Map<string, PerFilter>()
@@ -23,7 +30,7 @@ export function withRouteRbac(resources: ProxyResources): ProxyResources {
     let position = 0
     const toRds = (filter: Filter, chain: FilterChain): Filter => {
       const manager = connectionManagerOf(filter)
-      const rules = manager && rbacOverridesOf(manager)
+      const rules = manager && rbacOverridesOf(manager, denied)
       if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter
       const { route_config: inside, ...rest } = manager
@@ -50,19 +57,33 @@ type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
  * Returns the per-route overrides for a listener's authorization filters, by filter name; undefined if the listener has
  * no such filters.
  */
-function rbacOverridesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
+function rbacOverridesOf(
+  { http_filters: filters = [] }: Manager,
+  denied: Principal | undefined,
+): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
     if (name === REQUEST_READER) {
       const { default_source_code: source_code } = config as Message<'envoy.extensions.filters.http.lua.v3.Lua'>
       return source_code ? [[name, typed('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
     }
     if (config?.['@type'] !== RBAC_TYPE_URL) return []
-    const { '@type': _, ...rbac } = config as Message<'envoy.extensions.filters.http.rbac.v3.RBAC'> & {
-      '@type': string
-    }
+    const { '@type': _, ...own } = config as Rbac & { '@type': string }
+    const rbac = denied && own.rules ? { ...own, rules: denying(own.rules, denied) } : own
     return [[name, typed('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', { rbac })] as const]
   })
   return found.length === 0 ? undefined : Object.fromEntries(found)
+}
+
+/** An RBAC filter has one action, so rules that list the allowed callers exclude the denied ones from each policy. */
+function denying(rules: NonNullable<Rbac['rules']>, denied: Principal): NonNullable<Rbac['rules']> {
+  if (rules.action === 'DENY') {
+    return { ...rules, policies: { ...rules.policies, issuer: { permissions: [{ any: true }], principals: [denied] } } }
+  }
+  const policies = Object.entries(rules.policies ?? {}).map(([name, { principals: ids = [], ...policy }]) => [
+    name,
+    { ...policy, principals: [{ and_ids: { ids: [{ or_ids: { ids } }, { not_id: denied }] } }] },
+  ])
+  return { ...rules, policies: Object.fromEntries(policies) }
 }
 
 /**

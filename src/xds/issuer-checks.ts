@@ -1,0 +1,57 @@
+/**
+ * Makes Envoy enforce the federation's issuer policy: a datacenter's CA speaks only for that datacenter's services.
+ *
+ * The checks are added to the finished resources, so that they also cover escape hatches and precede the filters of
+ * extensions. Without a policy, the resources are unchanged. A revoked datacenter needs nothing here, because the proxy
+ * config has a deny rule for it.
+ */
+import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
+import { checksIssuers, httpIssuerFilter, L4_ISSUER_VERSION, networkIssuerFilters } from './resources/issuer-rbac.ts'
+import {
+  isMeshTls,
+  issuerSecrets,
+  withAllIssuers,
+  withCallerIssuers,
+  withUpstreamIssuers,
+} from './resources/issuer-secrets.ts'
+import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
+import { connectionManagerOf, type Manager, withChains } from './resources/listener-settings.ts'
+import { type EnvoyBuild, isVersionAtLeast } from './resources/render-context.ts'
+
+export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources, envoy: EnvoyBuild): ProxyResources {
+  if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !checksIssuers(config.IssuerPolicy)) return resources
+  const policy = config.IssuerPolicy
+  const l4 = isVersionAtLeast(envoy.version, L4_ISSUER_VERSION) ? networkIssuerFilters(config.TrustDomain, policy) : []
+  const checked = (chain: FilterChain): FilterChain => {
+    const { transport_socket: socket, filters = [] } = chain
+    if (!isMeshTls(socket)) return chain
+    const isL7 = filters.some((filter) => connectionManagerOf(filter))
+    return {
+      ...chain,
+      filters: isL7 ? filters.map((filter) => withHttpIssuerFilter(filter, policy)) : [...l4, ...filters],
+      ...(policy.Enforced && { transport_socket: isL7 ? withAllIssuers(socket) : withCallerIssuers(config, socket) }),
+    }
+  }
+  const listeners = resources.listeners.map((listener) => withChains(listener, checked))
+  if (!policy.Enforced) return { ...resources, listeners }
+  return {
+    ...resources,
+    listeners,
+    secrets: [...resources.secrets, ...issuerSecrets(config, policy, resources.clusters)],
+    clusters: resources.clusters.map((cluster) => withUpstreamIssuers(config, cluster)),
+  }
+}
+
+function withHttpIssuerFilter(filter: Filter, policy: ProxyIssuerPolicy): Filter {
+  const manager = connectionManagerOf(filter)
+  if (!manager) return filter
+  const first = httpIssuerFilter(policy)
+  const upgrade_configs = manager.upgrade_configs?.map((upgrade) =>
+    upgrade.filters?.length ? { ...upgrade, filters: [first, ...upgrade.filters] } : upgrade,
+  )
+  const changed: Manager = {
+    http_filters: [first, ...(manager.http_filters ?? [])],
+    ...(upgrade_configs && { upgrade_configs }),
+  }
+  return { ...filter, typed_config: { ...manager, ...changed } }
+}

@@ -1,0 +1,136 @@
+/**
+ * Enforces the issuer policy in the TLS handshake, by trusting the datacenters' intermediates instead of the roots.
+ *
+ * Each SDS secret keeps its name while issuers and members come and go, so such a change replaces no listener or
+ * cluster and closes no connection. Envoy builds a new TLS context from the changed secret, which ends the resumption of
+ * earlier sessions.
+ */
+import { IdentityMemo } from '#base'
+import {
+  CallerMatrix,
+  type CallerPolicy,
+  inboundServices,
+  type ProxyConfig,
+  type ProxyIssuer,
+  type ProxyIssuerPolicy,
+  parseServiceSpiffeId,
+} from '#mesh'
+import type { Message } from '../messages.ts'
+import type { Cluster, Secret, TransportSocket } from './kinds.ts'
+import { leafSecretName, ROOTS_SECRET_NAME } from './tls.ts'
+
+/** The config of a proxy that terminates or originates mesh TLS. */
+export type MeshTlsConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
+type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
+
+/** The secret with the issuers of all datacenters. */
+const ALL_ISSUERS = 'issuers'
+const datacenterSecretName = (datacenter: string) => `issuers:${datacenter}`
+const callersSecretName = (service: string) => `callers:${service}`
+/** No certificate has this SHA-256 hash. */
+const NO_CERTIFICATE = '0'.repeat(64)
+
+const commonContextOf = (socket: TransportSocket | undefined) =>
+  socket?.typed_config?.['common_tls_context'] as CommonContext | undefined
+
+/** Whether a transport socket verifies a mesh identity against the roots. */
+export const isMeshTls = (socket: TransportSocket | undefined): socket is TransportSocket =>
+  commonContextOf(socket)?.combined_validation_context?.validation_context_sds_secret_config?.name === ROOTS_SECRET_NAME
+
+function trusting(socket: TransportSocket, name: string): TransportSocket {
+  const common = commonContextOf(socket)
+  const combined = common?.combined_validation_context
+  const validation_context_sds_secret_config = { ...combined?.validation_context_sds_secret_config, name }
+  const combined_validation_context = { ...combined, validation_context_sds_secret_config }
+  const common_tls_context: CommonContext = { ...common, combined_validation_context }
+  return { ...socket, typed_config: { ...socket.typed_config!, common_tls_context } }
+}
+
+/** Returns the datacenter whose service a cluster expects. A prepared query without a result expects none. */
+function datacenterOf({ Datacenter }: MeshTlsConfig, socket: TransportSocket): string {
+  const validation = commonContextOf(socket)?.combined_validation_context?.default_validation_context
+  const uri = validation?.match_typed_subject_alt_names?.[0]?.matcher?.exact
+  return (parseServiceSpiffeId(uri ?? '')?.datacenter ?? Datacenter).toLowerCase()
+}
+
+/** Makes a cluster trust only the issuers of the datacenter that its upstream's SPIFFE ID names. */
+export function withUpstreamIssuers(config: MeshTlsConfig, cluster: Cluster): Cluster {
+  const socket = cluster.transport_socket
+  if (!isMeshTls(socket)) return cluster
+  return { ...cluster, transport_socket: trusting(socket, datacenterSecretName(datacenterOf(config, socket))) }
+}
+
+/** Makes an L7 filter chain trust all issuers. The chain compares issuer and datacenter for each request. */
+export const withAllIssuers = (socket: TransportSocket): TransportSocket => trusting(socket, ALL_ISSUERS)
+
+/**
+ * Makes an L4 filter chain trust only the datacenters from which the intentions allow some service.
+ *
+ * A compromised datacenter can issue a certificate for any of its own services, and an L4 application never learns the
+ * caller's name, so a false datacenter name gains such a datacenter nothing more. The handshake is the only check that
+ * precedes the greeting of a server-first protocol, and the only one that Envoy 1.36 can make at L4.
+ */
+export function withCallerIssuers(config: MeshTlsConfig, socket: TransportSocket): TransportSocket {
+  const leaf = commonContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
+  const [service] = callerPolicies(config).find(([name]) => leafSecretName(name) === leaf) ?? []
+  return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(service))
+}
+
+function callerPolicies(config: MeshTlsConfig): readonly (readonly [service: string, CallerPolicy])[] {
+  if (config.Kind === 'connect-proxy') return inboundServices(config).map(({ Service, Public }) => [Service, Public])
+  return config.Kind === 'terminating-gateway' ? config.Services.map((service) => [service.Name, service]) : []
+}
+
+const sharedSecrets = new IdentityMemo<readonly Secret[]>()
+
+/**
+ * Returns the secrets that the functions above refer to. Envoy subscribes only to those that it needs.
+ *
+ * @param clusters - the clusters before withUpstreamIssuers()
+ */
+export function issuerSecrets(
+  config: MeshTlsConfig,
+  policy: ProxyIssuerPolicy,
+  clusters: readonly Cluster[],
+): Secret[] {
+  const { Issuers, RevokedDatacenters } = policy
+  const byDatacenter = Map.groupBy(Issuers, ({ Datacenter }) => Datacenter)
+  // These do not depend on the clusters: Envoy keeps an old cluster while a prepared query is pending, and ignores the
+  // removal of a secret.
+  const shared = sharedSecrets.get([policy], () =>
+    [...byDatacenter, ['', Issuers] as const].flatMap(([datacenter, own]) =>
+      own.length === 0 ? [] : [secretOf(datacenter ? datacenterSecretName(datacenter) : ALL_ISSUERS, own)],
+    ),
+  )
+  const called = clusters.flatMap(({ transport_socket: tls }) => (isMeshTls(tls) ? [datacenterOf(config, tls)] : []))
+  const closed = [...new Set([...called, ...RevokedDatacenters])].filter((name) => !byDatacenter.has(name))
+  const orClosed = (name: string, issuers: readonly ProxyIssuer[]) =>
+    issuers.length > 0 ? secretOf(name, issuers) : closedSecret(name, config)
+  return [
+    ...shared,
+    ...(Issuers.length === 0 ? [closedSecret(ALL_ISSUERS, config)] : []),
+    ...closed.map((datacenter) => closedSecret(datacenterSecretName(datacenter), config)),
+    ...callerPolicies(config).map(([service, intentions]) => {
+      const callers = new CallerMatrix(intentions)
+      const isAdmitted = (datacenter: string) => [...callers.services].some((name) => callers.allows(name, datacenter))
+      const admitted = [...byDatacenter].flatMap(([datacenter, own]) => (isAdmitted(datacenter) ? own : []))
+      return orClosed(callersSecretName(service), admitted)
+    }),
+  ]
+}
+
+const secretOf = (name: string, issuers: readonly ProxyIssuer[]): Secret => ({
+  name,
+  validation_context: {
+    trusted_ca: { inline_string: issuers.map(({ CertPEM }) => `${CertPEM.trimEnd()}\n`).join('') },
+    // BoringSSL ignores the path length constraint of a trust anchor. Without this limit, a datacenter could create a
+    // further CA with the subject of another datacenter's issuer.
+    max_verify_depth: 1,
+  },
+})
+
+/** A secret that fails every handshake. Envoy would wait for a missing secret, and verify nothing without any CA. */
+const closedSecret = (name: string, { Roots }: MeshTlsConfig): Secret => ({
+  name,
+  validation_context: { trusted_ca: { inline_string: Roots.join('') }, verify_certificate_hash: [NO_CERTIFICATE] },
+})
