@@ -171,6 +171,27 @@ server:
   # Additional volumes, mounted at /consul/userconfig/<name>. Each has `type` (secret or configMap), `name` and optional `items` (`key`,
   # `path`). Set `load: true` to load its files as server configuration.
   extraVolumes: []
+  backup:
+    # Public keys from `hanse snapshot keygen`. Setting one turns on encrypted, scheduled backups; see docs/trust/backups.md.
+    recipients: []
+    # Time between backups.
+    interval: 1h
+    # Number of backups to keep in each destination.
+    retain: 48
+    # An existing claim for the backups, which all servers mount. Without a claim or a bucket, each server uses its own volume.
+    persistentVolumeClaim: ""
+    s3:
+      # URL of a bucket for the backups, such as https://BUCKET.s3.eu-west-1.amazonaws.com.
+      bucketURL: ""
+      # Region of the bucket.
+      region: us-east-1
+      # Prefix of the object keys.
+      prefix: ""
+      # Secret whose key "credentials" holds an AWS shared credentials file.
+      credentialsSecret: ""
+  auditLog:
+    # Write the audit log to the servers' standard output, as JSON lines; see docs/trust/audit-log.md.
+    enabled: false
   # Expose the RPC and gossip ports (8300, 8301, 8302) as host ports, and advertise the node's IP, for client agents outside the cluster.
   # Each server then needs its own node.
   exposeGossipAndRPCPorts: false

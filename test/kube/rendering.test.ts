@@ -6,6 +6,8 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
+import { loadConfig } from '#agent'
+import { generateBackupKey } from '#backup'
 import { readGuide } from './guide.ts'
 import { merged, primaryValues } from './installation.ts'
 import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
@@ -230,4 +232,30 @@ test("the production checklist's values all take effect, and add disruption budg
   assert.deepEqual(await withoutEffect(values), [])
   const budgets = (await render(values)).filter(({ kind }) => kind === 'PodDisruptionBudget')
   assert.deepEqual(budgets.map(({ metadata }) => metadata.name).sort(), ['consul-controller', 'consul-server'])
+})
+
+test('one value turns on backups, and the servers accept the settings for a volume, a bucket and the audit log', async () => {
+  const { identity, recipient } = await generateBackupKey()
+  const settingsOf = async (server: object) => {
+    const files = (await render({ server })).find(({ metadata }) => metadata.name.endsWith('-server-config'))?.data
+    const hcl = ['server.json', 'scheduled-backup-and-audit.json'].flatMap((name) => ['-hcl', files?.[name] ?? '{}'])
+    return loadConfig({ args: [...hcl, '-bind', '127.0.0.1'] }).config
+  }
+  const recipients = [recipient]
+  assert.equal((await settingsOf({})).backup, undefined)
+  assert.equal((await settingsOf({ backup: { recipients } })).backup?.directory, '/consul/data/backups')
+  const s3 = { bucketURL: 'https://backups.s3.example', credentialsSecret: 's3' }
+  const all = await settingsOf({
+    backup: { recipients, persistentVolumeClaim: 'backups', s3 },
+    auditLog: { enabled: true },
+  })
+  assert.deepEqual(
+    [all.backup?.directory, all.backup?.s3?.bucketUrl, all.auditLog?.file],
+    ['/consul/backups', s3.bucketURL, '-'],
+  )
+  await assert.rejects(render({ server: { backup: { s3 } } }), /backups need server\.backup\.recipients/)
+  await assert.rejects(
+    render({ server: { backup: { recipients: [identity] } } }),
+    (error) => /must list public keys/.test(String(error)) && !String(error).includes(identity),
+  )
 })

@@ -74,5 +74,9 @@ data:
     {{- with $global.federation.primaryGateways }}{{- $_ := set $federation "primary_gateways" . }}{{- end }}
     {{- toPrettyJson $federation | nindent 4 }}
   {{- end }}
+  {{- if include "hanse.backupConfig" . | fromJson }}
+  scheduled-backup-and-audit.json: |
+    {{- include "hanse.backupConfig" . | nindent 4 }}
+  {{- end }}
   extra-from-values.json: |
     {{- include "hanse.extraConfig" . | nindent 4 }}

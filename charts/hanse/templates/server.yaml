@@ -178,6 +178,19 @@ spec:
             defaultMode: 0440
         {{- end }}
         {{- end }}
+        {{- with .Values.server.backup.persistentVolumeClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ . | quote }}
+        {{- end }}
+        {{- with .Values.server.backup.s3.credentialsSecret }}
+        - name: backup-credentials
+          secret:
+            secretName: {{ . | quote }}
+            defaultMode: 0440
+            # A missing Secret makes the backups fail, which is reported, and must not stop the servers.
+            optional: true
+        {{- end }}
         {{- range .Values.server.extraVolumes }}
         - name: userconfig-{{ .name }}
           {{- include "hanse.extraVolume" . | nindent 10 }}
@@ -258,6 +271,12 @@ spec:
             {{- if $secret }}
             - { name: {{ $ca }}, mountPath: /consul/tls/{{ $ca }}, readOnly: true }
             {{- end }}
+            {{- end }}
+            {{- if .Values.server.backup.persistentVolumeClaim }}
+            - { name: backups, mountPath: /consul/backups }
+            {{- end }}
+            {{- if .Values.server.backup.s3.credentialsSecret }}
+            - { name: backup-credentials, mountPath: /consul/secrets/backup, readOnly: true }
             {{- end }}
             {{- range .Values.server.extraVolumes }}
             - { name: userconfig-{{ .name }}, mountPath: /consul/userconfig/{{ .name }}, readOnly: true }

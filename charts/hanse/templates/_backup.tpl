@@ -1,0 +1,25 @@
+{{/* The server settings for scheduled backups and the audit log, as JSON. Wrong values fail here, before they stop a server. */}}
+{{- define "hanse.backupConfig" -}}
+{{- $values := .Values.server.backup -}}
+{{- $config := dict -}}
+{{- if .Values.server.auditLog.enabled -}}{{- $_ := set $config "audit_log" (dict "enabled" true "file" "-") -}}{{- end -}}
+{{- if $values.recipients -}}
+{{- range $values.recipients -}}
+{{- if not (regexMatch "^age1[02-9ac-hj-np-z]{58}$" (toString .)) -}}
+{{- fail "server.backup.recipients must list public keys of the form \"age1…\", as printed by \"hanse snapshot keygen\"" -}}
+{{- end -}}
+{{- end -}}
+{{- if not (regexMatch "^([0-9]+[hms])*[1-9][0-9]*[hms]$" (toString $values.interval)) -}}{{- fail "server.backup.interval must be a duration such as \"1h\"" -}}{{- end -}}
+{{- if or (lt (int $values.retain) 1) (gt (int $values.retain) 10000) -}}{{- fail "server.backup.retain must be between 1 and 10000" -}}{{- end -}}
+{{- $backup := dict "recipients" $values.recipients "interval" $values.interval "retain" (int $values.retain) -}}
+{{- if $values.persistentVolumeClaim -}}{{- $_ := set $backup "directory" "/consul/backups" -}}{{- end -}}
+{{- if $values.s3.bucketURL -}}
+{{- if not $values.s3.credentialsSecret -}}{{- fail "server.backup.s3.bucketURL needs server.backup.s3.credentialsSecret" -}}{{- end -}}
+{{- $_ := set $backup "s3" (dict "bucket_url" $values.s3.bucketURL "region" $values.s3.region "prefix" $values.s3.prefix "credentials_file" "/consul/secrets/backup/credentials") -}}
+{{- end -}}
+{{- $_ := set $config "backup" $backup -}}
+{{- else if or $values.persistentVolumeClaim $values.s3.bucketURL -}}
+{{- fail "backups need server.backup.recipients: create a key with \"hanse snapshot keygen\"" -}}
+{{- end -}}
+{{- toPrettyJson $config -}}
+{{- end -}}
