@@ -7,9 +7,10 @@
  * certificates.
  */
 import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
-import { CertificateExpiries, type CertificateExpiry } from '#ca'
+import { CertificateExpiries, type CertificateExpiry, readServedRoots, readSigningCertificate } from '#ca'
+import type { CARoot } from '#codec'
 import type { TlsIdentity } from '#net'
-import type { State } from '#state'
+import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 5_000
 const MS_PER_S = 1_000
@@ -30,6 +31,16 @@ interface Gauge {
   readonly name: string
   readonly labels: Labels
   readonly remainingMs: number
+}
+
+/** Returns the roots, with the primary's own intermediate in the place where a secondary's roots have theirs. */
+function rootsWithOwnIntermediate(tx: ReadTx): readonly CARoot[] {
+  const signing = readSigningCertificate(tx)
+  return readServedRoots(tx).map((root) => {
+    const listed = root.IntermediateCerts ?? []
+    if (!root.Active || !signing || signing.isRoot || listed.includes(signing.certPem)) return root
+    return { ...root, IntermediateCerts: [...listed, signing.certPem] }
+  })
 }
 
 /** Monitors the expiry of this server's certificates. */
@@ -70,7 +81,7 @@ export class CertificateMonitor {
    */
   list(): readonly CertificateExpiry[] {
     const { state, identity, https, grpc, clock, log } = this.#dependencies
-    const roots = state.read((tx) => tx.caRoots()).value?.Roots ?? []
+    const roots = state.read(rootsWithOwnIntermediate).value
     const own = Object.entries({ server: identity(), https: https(), grpc: grpc() }).flatMap(([port, shown]) =>
       shown === undefined ? [] : [[port, shown.certPem] as const],
     )
@@ -104,7 +115,7 @@ export class CertificateMonitor {
     const root = active('root')
     const consuls = {
       'consul.mesh.active-root-ca.expiry': root,
-      // The primary datacenter has no intermediate CA, and signs with the root CA.
+      // The primary datacenter signs with the root CA unless proxies check issuers.
       'consul.mesh.active-signing-ca.expiry': active('intermediate') ?? root,
       'consul.agent.tls.cert.expiry': active('server'),
     }

@@ -15,6 +15,7 @@ import {
   leafsWakeAtMs,
   MAX_LEAFS,
   newLeafManager,
+  readServedRoots,
   type SpiffeId,
   serverNames,
   serviceId,
@@ -309,8 +310,10 @@ export class LeafCache {
   }
 
   #watchRoots(): void {
-    const { value, watch } = this.#dependencies.state.read((tx) => tx.caRoots())
-    if (value?.Roots) this.#step({ kind: 'roots', roots: value.Roots })
+    const { value, watch } = this.#dependencies.state.read(
+      (tx) => tx.caRoots() && { roots: readServedRoots(tx), isPrompt: Boolean(tx.federationTrust()?.IssuerBinding) },
+    )
+    if (value) this.#step({ kind: 'roots', ...value })
     this.#rootlessSinceMs =
       value === undefined ? (this.#rootlessSinceMs ?? this.#dependencies.clock.nowMs()) : undefined
     if (value !== undefined) wakeAll(this.#rootless)

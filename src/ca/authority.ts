@@ -9,24 +9,25 @@
  *
  * Source: docs/protocol/federation.md §9; the errors of ConnectCA.Sign in test/vectors/identities.json.
  */
-import type { KeyObject } from 'node:crypto'
 import { HanseError, type Random } from '#base'
 import {
   type CAConfiguration,
   type CARoot,
   CARoot as CARootSchema,
   type CertificateRequest,
+  type FederationTrust,
   type IndexedCARoots,
   type IssuedCert,
   parseCertificateRequest,
   type Signer,
   signerFromPem,
 } from '#codec'
-import { makeLeaf } from './certificates.ts'
+import { crossSignedCertificatesOf, keyPem, makeLeaf } from './certificates.ts'
 import type { CASettings, CheckedConfiguration, KeySpec } from './configuration.ts'
 import { caError } from './errors.ts'
 import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
 import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
+import { parseStaging, type StagedSigner, type Staging, stagingText } from './staging.ts'
 
 /** Maximum number of roots trusted at once. After each rotation, the old root stays trusted for twice the leaf TTL. */
 export const MAX_ROOTS = 8
@@ -37,16 +38,36 @@ export const SERIAL_BLOCK_SIZE = 256
 const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
-/** The current time and the source of randomness for one step. */
+/** What the primary knows about the members of the federation, from their reports. */
+export interface MemberFacts {
+  /**
+   * Whose proxies trust a root: those of `all` members, those of all `reporting` members while other members never
+   * report, or only `some`.
+   */
+  trustOf(rootId: string): 'all' | 'reporting' | 'some'
+  /** Whether a member uses a root: `yes`, `no`, or `unknown` because a member never reports. */
+  useOf(rootId: string): 'yes' | 'no' | 'unknown'
+  /** Returns the key IDs of the CAs that a member's servers and proxies use. */
+  keyIdsInUse(datacenter: string): readonly string[]
+  /** Enters a datacenter that the record does not have yet. */
+  registered(trust: FederationTrust, datacenter: string): FederationTrust
+}
+
+/** The current time, the source of randomness, and the state of the federation for one step. */
 export interface CAStepContext {
   /** Wall-clock time, because certificate validity is based on it. */
   readonly nowMs: number
   readonly random: Random
+  /** This datacenter's copy of the trust record. */
+  readonly trust?: FederationTrust | undefined
+  readonly members?: MemberFacts | undefined
+  /** Set if the operator supplies the root in files. Has no signer while the files are unusable. */
+  readonly files?: { readonly signer?: Signer | undefined } | undefined
 }
 
 /**
- * The CA certificate and key that sign leaf certificates in this datacenter: the root in the primary, an intermediate
- * in a secondary.
+ * This datacenter's CA certificate and key: the root in the primary, an intermediate in a secondary. It signs leaf
+ * certificates unless there is a `Staging.issuer`.
  */
 export interface SigningAuthority {
   readonly signer: Signer
@@ -73,6 +94,8 @@ export interface StoredCA {
   readonly nextSerial: number
   /** The time at which each root stops being trusted, in Unix milliseconds, by root ID. */
   readonly pruneAtMs: Readonly<Record<string, number>>
+  /** The text of the trust secret in staging.ts. */
+  readonly staging?: string
 }
 
 /** The result of a request: a value or an error. */
@@ -90,6 +113,8 @@ export type CAEffect =
   | Reply
   /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
+  /** Written together with the step's `store` effect, and only if the record is still as the step saw it. */
+  | { readonly kind: 'store-trust'; readonly change: (trust: FederationTrust) => FederationTrust }
   /** The driver generates a key, and responds with the input `key` or `key-failed`. */
   | { readonly kind: 'make-key'; readonly key: KeySpec }
   | { readonly kind: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
@@ -113,6 +138,7 @@ export interface CACore {
   readonly roots: readonly CARoot[]
   readonly pruneAtMs: Readonly<Record<string, number>>
   readonly authority: SigningAuthority | undefined
+  readonly staging: Staging
   readonly limit: RateLimit
   /** The next serial number in this server's reserved block. */
   readonly nextSerial: number
@@ -142,6 +168,7 @@ export function newCACore(
     roots: [],
     pruneAtMs: {},
     authority: undefined,
+    staging: {},
     limit: rateLimit(configuration.settings.csrMaxPerSecond, nowMs),
     nextSerial: 1,
     reservedSerial: 1,
@@ -169,7 +196,30 @@ export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, conf
     throw caError('CA_BAD_STATE', { reason: error instanceof HanseError ? error.message : 'unreadable' }, error)
   }
   const limit = { ...state.limit, perSecond: configuration.settings.csrMaxPerSecond }
-  return { ...state, clusterId, configuration, roots, pruneAtMs, authority: restored, limit, storedSerial: nextSerial }
+  const loaded = { authority: restored, staging: restoreStaging(stored), storedSerial: nextSerial }
+  return { ...state, clusterId, configuration, roots, pruneAtMs, limit, ...loaded }
+}
+
+function restoreStaging({ staging = '', roots }: StoredCA): Staging {
+  try {
+    const parsed = parseStaging(staging)
+    // An earlier release may have pruned the issuer's root in the meantime.
+    return roots.some(({ ID }) => ID === parsed.issuer?.rootId) ? parsed : { ...parsed, issuer: undefined }
+  } catch {
+    throw caError('CA_BAD_STATE', { reason: 'the staged certificates are unreadable' })
+  }
+}
+
+/** Returns the CA certificate and key that sign this datacenter's leaves. */
+export function leafSignerOf({ authority, staging }: CACore): StagedSigner | undefined {
+  return staging.issuer ?? authority
+}
+
+function leafAuthorityOf({ authority, staging: { issuer }, roots }: CACore, nowMs: number) {
+  const row = roots.find(({ ID }) => ID === issuer?.rootId)
+  if (!authority || !issuer || !row) return authority
+  const crossed = crossSignedCertificatesOf(row, nowMs).filter((pem) => pem !== issuer.signer.certPem)
+  return { ...authority, ...issuer, chain: [issuer.signer.certPem, ...crossed] }
 }
 
 /** Returns the CA record to persist. The record contains a private key. */
@@ -187,6 +237,7 @@ export function recordOf(state: CACore): StoredCA {
     },
     nextSerial: storedSerial,
     pruneAtMs,
+    staging: stagingText(state.staging),
   }
 }
 
@@ -196,12 +247,6 @@ export function recordOf(state: CACore): StoredCA {
  */
 export function storeEffect(state: CACore): CAEffect {
   return { kind: 'store', record: recordOf(state) }
-}
-
-/** Encodes a private key as PEM, in the format that Consul uses. The result is a secret. */
-export function keyPem(key: KeyObject): string {
-  const type = key.asymmetricKeyType === 'rsa' ? 'pkcs1' : 'sec1'
-  return key.export({ type, format: 'pem' }).toString()
 }
 
 /**
@@ -308,7 +353,8 @@ export function replyError(requestId: number, error: unknown): CAEffect {
 
 /** Signs a leaf for this datacenter, or replies with an error. */
 export function signLeaf<S extends CACore>(state: S, requestId: number, csr: string, nowMs: number): Step<S> {
-  const { authority, datacenter } = state
+  const { datacenter } = state
+  const authority = leafAuthorityOf(state, nowMs)
   const { limit, allowed } = takeToken(state.limit, nowMs)
   const limited = { ...state, limit }
   try {

@@ -10,6 +10,7 @@ import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
 import {
   CARoot,
   type CertificateRequest,
+  distinguishedName,
   EMPTY_NAME,
   IssuedCert,
   issueMeshCertificate,
@@ -40,6 +41,12 @@ export function colonHex(bytes: Uint8Array): string {
     .replace(/..(?=.)/g, '$&:')
 }
 
+/** Encodes a private key as PEM, in the format that Consul uses. The result is a secret. */
+export function keyPem(key: KeyObject): string {
+  const type = key.asymmetricKeyType === 'rsa' ? 'pkcs1' : 'sec1'
+  return key.export({ type, format: 'pem' }).toString()
+}
+
 /** Returns a certificate's ID: its SHA-1 fingerprint. */
 export function certificateId(certificate: X509Certificate): string {
   return colonHex(createHash('sha1').update(certificate.raw).digest())
@@ -67,6 +74,15 @@ export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate
 /** Formats a time with second precision, as in certificates. */
 export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
+}
+
+export function notAfterMs(pem: string): number {
+  return summarizeCertificate(new X509Certificate(pem)).notAfterMs
+}
+
+/** Returns the unexpired cross-signed certificates that link other roots to the root in `row`. */
+export function crossSignedCertificatesOf(row: CARoot, nowMs: number): readonly string[] {
+  return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
 }
 
 function backdated(signer: Signer, nowMs: number, ttlMs: number): { notBeforeMs: number; notAfterMs: number } {
@@ -126,23 +142,28 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
   )
 }
 
-/** Issues a secondary datacenter's intermediate certificate, which may sign only leaf certificates. */
+/**
+ * Issues a datacenter's intermediate certificate, which may sign only leaf certificates.
+ *
+ * @param commonName - if empty, the certificate has no subject
+ */
 export function makeIntermediate(
-  request: CertificateRequest,
+  request: Pick<CertificateRequest, 'publicKey' | 'uris'>,
   root: Signer,
   serial: number,
   nowMs: number,
   ttlMs: number,
+  commonName = '',
 ): string {
   return issueMeshCertificate(
     {
       serial: BigInt(serial),
-      subject: EMPTY_NAME,
+      subject: commonName === '' ? EMPTY_NAME : distinguishedName(commonName),
       publicKey: request.publicKey,
       ...backdated(root, nowMs, ttlMs),
       use: { authority: true, maxPathLength: 0 },
       uris: request.uris,
-      urisCritical: true,
+      urisCritical: commonName === '',
     },
     root,
   )

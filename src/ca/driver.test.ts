@@ -12,8 +12,9 @@ import { State } from '#state'
 import { type Engine, type KeyValueRecord, openMemory, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { SERIAL_BLOCK_SIZE } from './authority.ts'
-import { CADriver, type PrimaryCAClient } from './driver.ts'
+import { CADriver } from './driver.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
+import type { PrimaryCAClient } from './primary-client.ts'
 import { configured } from './testing/fixture.ts'
 
 /** @param primary - if given, the servers belong to a secondary datacenter */

@@ -11,23 +11,13 @@
  * repeated on the newer state.
  */
 
-import { generateKeyPair, type KeyObject } from 'node:crypto'
-import {
-  Backoff,
-  type BackoffLimits,
-  type Clock,
-  HanseError,
-  type Logger,
-  messageOf,
-  type Random,
-  type Timer,
-} from '#base'
-import { CAConfiguration, type IndexedCARoots, type IssuedCert } from '#codec'
-import { netError } from '#net'
-import { hasRootKey, type ReadTx, type State, StoredRoots, StoredSigningCa, type Watch } from '#state'
-import { type CADatacenter, type CAEffect, recordOf, type StoredCA, serializeForComparison } from './authority.ts'
-import type { KeySpec } from './configuration.ts'
+import { type Clock, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
+import type { CAConfiguration, FederationTrust, IndexedCARoots, IssuedCert } from '#codec'
+import type { State, Watch } from '#state'
+import { type CADatacenter, type CAEffect, type CAStepContext, type MemberFacts, storeEffect } from './authority.ts'
+import { NOTHING_STORED, putStored, storedIn, textOf } from './ca-store.ts'
 import { caError } from './errors.ts'
+import { makeKey } from './keys.ts'
 import {
   newPrimaryCA,
   type PrimaryCA,
@@ -36,6 +26,9 @@ import {
   stepPrimary,
   withoutPendingRotation,
 } from './primary.ts'
+import { type PrimaryCAClient, watchPrimaryRoots } from './primary-client.ts'
+import { type RotationProgress, type RotationRequest, rootFilesProblem, rotationProgress } from './primary-staging.ts'
+import { type RootFilePaths, RootFiles } from './root-files.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
 /** Maximum number of queued requests. Further requests are rejected. */
@@ -49,19 +42,6 @@ const MAX_TICK_MS = 300_000
 const FAILED_PAUSE_MS = 10_000
 /** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
 const MAX_CONFLICT_ATTEMPTS = 32
-/**
- * Backoff for retrying the query for the primary's roots. The maximum is short, because a root rotation in the primary
- * must reach this datacenter soon after connectivity returns.
- */
-const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
-
-/** The calls that a secondary makes to the primary datacenter's CA. */
-export interface PrimaryCAClient {
-  /** ConnectCA.Roots, as a blocking query until the index exceeds `minIndex`. */
-  roots(minIndex: number, signal: AbortSignal): Promise<IndexedCARoots>
-  /** ConnectCA.SignIntermediate. */
-  signIntermediate(csr: string): Promise<string>
-}
 
 export interface CADriverDependencies {
   readonly state: State
@@ -75,52 +55,25 @@ export interface CADriverDependencies {
   readonly isFederated?: boolean
   /** A client for the primary's CA; absent in the primary datacenter. A promotion changes this while the CA runs. */
   readonly primary?: PrimaryCAClient | undefined
+  /** The members' reports; absent if the datacenter is not federated. Call reconcile() when they change. */
+  readonly members?: MemberFacts | undefined
+  /** The files in which the operator supplies the root. Only the primary uses their content. */
+  readonly rootFiles?: RootFilePaths | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
 }
 
 type Request =
-  | { kind: 'sign-leaf' | 'sign-intermediate'; csr: string }
+  | { kind: 'sign-leaf'; csr: string }
+  | { kind: 'sign-intermediate'; csr: string; datacenter: string | undefined }
   | { kind: 'configure'; configuration: CAConfiguration }
 type Input = PrimaryInput | SecondaryInput
 const SECONDARY_INPUTS = new Set<Input['kind']>(['follow', 'roots', 'intermediate', 'intermediate-refused'])
 type EffectResult = IssuedCert | string | true
 
-function makeKey({ type, bits }: KeySpec): Promise<KeyObject> {
-  return new Promise((resolve, reject) => {
-    const done = (error: Error | null, _publicKey: KeyObject, privateKey: KeyObject) =>
-      error ? reject(error) : resolve(privateKey)
-    if (type === 'rsa') generateKeyPair('rsa', { modulusLength: bits }, done)
-    else generateKeyPair('ec', { namedCurve: CURVES[bits] ?? 'P-256' }, done)
-  })
-}
-
-const CURVES: Readonly<Record<number, string>> = { 224: 'secp224r1', 256: 'P-256', 384: 'P-384', 521: 'P-521' }
-
 /** Thrown inside a step when another server has modified the record first. */
 const WRITE_CONFLICT = new Error('another server modified the CA state first')
-const NOTHING_STORED = ''
-
-function storedIn(tx: ReadTx): StoredCA | undefined {
-  const roots = tx.caRoots()
-  const authority = tx.caAuthority()
-  if (!roots) return undefined
-  return {
-    clusterId: roots.ClusterID,
-    configuration: roots.Configuration,
-    roots: roots.Roots ?? [],
-    authority: authority?.KeyPEM
-      ? { rootId: authority.RootID, certPem: authority.CertPEM, keyPem: authority.KeyPEM, chain: authority.Chain ?? [] }
-      : undefined,
-    nextSerial: authority?.NextSerial ?? 1,
-    pruneAtMs: authority?.PruneAtMs ?? {},
-  }
-}
-
-function textOf(stored: StoredCA | undefined): string {
-  return stored === undefined ? NOTHING_STORED : serializeForComparison(stored)
-}
 
 /** This server's CA, as the rest of Hanse uses it. */
 export class CADriver {
@@ -128,25 +81,23 @@ export class CADriver {
   readonly #place: CADatacenter
   readonly #waiting = new Map<number, PromiseWithResolvers<EffectResult>>()
   readonly #stop = new AbortController()
+  readonly #files: RootFiles | undefined
   #ca: PrimaryCA | SecondaryCA
   #queue: Promise<void> = Promise.resolve()
   #nextRequest = 1
   #timer: Timer | undefined
   #leading = false
+  #isReconcileQueued = false
+  #tickedAtMs = 0
   /** The CA records as last read or written, and the watch that signals a change to those records. */
   #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
   #cancelWatch: () => void = () => {}
-  #cancelRestores: () => void = () => {}
-  /**
-   * Aborts the blocking query for the primary's roots, so that the primary's roots are fetched again and compared with
-   * the local roots immediately.
-   */
-  #refetchRoots = new AbortController()
 
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
   constructor(place: CADatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
     this.#place = place
+    this.#files = dependencies.rootFiles && new RootFiles(dependencies.rootFiles, dependencies.clock)
     this.#ca = this.#newCA()
   }
 
@@ -171,25 +122,28 @@ export class CADriver {
   async start(): Promise<void> {
     await this.#enqueue(() => this.#step())
     this.#watchState()
-    const refetchRoots = () => this.#refetchRoots.abort(new Error('the local roots were restored from a snapshot'))
-    this.#cancelRestores = this.#dependencies.state.onRestored(refetchRoots)
+    await this.#files?.start(() => this.reconcile())
   }
 
   /**
    * Runs the leader's tasks until the returned function is called. In the primary datacenter, the CA is initialized by
-   * the time the returned promise resolves.
+   * the time the returned promise resolves, unless its root is to come from files that are unusable.
    *
    * @throws CA_BAD_STATE, or the store's error
    */
   async lead(): Promise<() => void> {
     const lead = new AbortController()
-    const { clusterId = '' } = this.#dependencies
-    await this.#enqueue(() => this.#step(() => ({ kind: 'start', stored: this.#stored(), clusterId })))
+    const { clusterId = '', state } = this.#dependencies
+    await this.#enqueue(() => this.#step(() => ({ kind: 'start', stored: state.read(storedIn).value, clusterId })))
     this.#leading = true
-    if (this.#dependencies.primary) {
-      void this.#watchPrimaryRoots(this.#dependencies.primary, AbortSignal.any([lead.signal, this.#stop.signal]))
+    const { primary } = this.#dependencies
+    if (primary) {
+      const signal = AbortSignal.any([lead.signal, this.#stop.signal])
+      const onRoots = (roots: IndexedCARoots) =>
+        this.#enqueue(async () => (signal.aborted ? undefined : this.#step({ kind: 'roots', roots })))
+      void watchPrimaryRoots(primary, onRoots, signal, this.#dependencies)
     }
-    this.#schedule()
+    this.reconcile()
     return () => {
       this.#leading = false
       this.#timer?.cancel()
@@ -202,7 +156,7 @@ export class CADriver {
     this.#stop.abort(new Error('the server is stopping'))
     this.#timer?.cancel()
     this.#cancelWatch()
-    this.#cancelRestores()
+    this.#files?.stop()
     for (const [id, waiting] of this.#waiting) {
       waiting.reject(caError('CA_NOT_READY', {}))
       this.#waiting.delete(id)
@@ -223,16 +177,50 @@ export class CADriver {
   /**
    * Signs a secondary datacenter's intermediate. Works only in the primary.
    *
+   * @param datacenter - the datacenter in the caller's server certificate, after which the intermediate is named
    * @returns PEM
    */
-  async signIntermediate(csr: string): Promise<string> {
-    const result = await this.#request({ kind: 'sign-intermediate', csr })
+  async signIntermediate(csr: string, datacenter?: string): Promise<string> {
+    const result = await this.#request({ kind: 'sign-intermediate', csr, datacenter })
     if (typeof result !== 'string') throw caError('CA_NOT_READY', {})
     return result
   }
 
   async configure(configuration: CAConfiguration): Promise<void> {
     await this.#request({ kind: 'configure', configuration })
+  }
+
+  /** Lets a rotation of the root proceed to a step. Only the primary's leader may call it. */
+  async rotate(rotation: RotationRequest): Promise<RotationProgress> {
+    await this.#enqueue(async () => {
+      if (this.#ca.kind !== 'primary' || !this.#leading) throw caError('CA_NOT_READY', {})
+      await this.#step({ kind: 'rotation', rotation })
+      await this.#step({ kind: 'tick' })
+    })
+    return rotationProgress(this.#ca, rotation.id, this.#context())
+  }
+
+  /** Whether the operator supplies the root in files. */
+  get hasRootFiles(): boolean {
+    return this.#files !== undefined
+  }
+
+  /** Returns why the primary ignores what the root's files hold now; undefined if it does not. */
+  rootFilesProblem(): string | undefined {
+    if (!this.#files || this.#ca.kind !== 'primary') return undefined
+    const { signer, problem } = this.#files.content
+    const reason = signer && rootFilesProblem(this.#ca, signer, this.#context())
+    return reason ? `the CA in "${this.#files.paths.certFile}" ${reason}` : problem
+  }
+
+  /** Loads what other servers have stored. The leader then takes the next step that is due. */
+  reconcile(): void {
+    if (this.#isReconcileQueued || this.#stop.signal.aborted) return
+    this.#isReconcileQueued = true
+    this.#enqueue(() => {
+      this.#isReconcileQueued = false
+      return this.#step(this.#leading ? { kind: 'tick' } : undefined)
+    }).catch(() => undefined)
   }
 
   #request(request: Request): Promise<EffectResult> {
@@ -291,9 +279,10 @@ export class CADriver {
       try {
         await this.#writeAgain()
         if (input === undefined) return adopted
-        const effects = this.#advance(typeof input === 'function' ? input() : input)
-        for (const effect of effects) if (effect.kind === 'store') await this.#save(effect.record)
-        return [...adopted, ...effects.filter(({ kind }) => kind !== 'store')]
+        const context = this.#context()
+        const effects = this.#advance(typeof input === 'function' ? input() : input, context)
+        await this.#save(effects, context.trust)
+        return [...adopted, ...effects]
       } catch (error) {
         this.#ca = before
         if (error !== WRITE_CONFLICT) throw error
@@ -323,7 +312,7 @@ export class CADriver {
   async #writeAgain(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== NOTHING_STORED) return
     this.#dependencies.log.warn('the restored snapshot has no CA: storing the current CA again')
-    await this.#save(recordOf(this.#ca))
+    await this.#save([storeEffect(this.#ca)])
   }
 
   /**
@@ -334,12 +323,18 @@ export class CADriver {
     this.#cancelWatch = this.#dependencies.state.read(storedIn).watch.onFire(() => {
       if (this.#stop.signal.aborted) return
       this.#watchState()
-      this.#enqueue(() => this.#step()).catch(() => undefined)
+      this.reconcile()
     })
   }
 
-  #advance(input: Input): readonly CAEffect[] {
-    const context = { nowMs: this.#dependencies.clock.wallMs(), random: this.#dependencies.random }
+  #context(): CAStepContext {
+    const { clock, random, state, members } = this.#dependencies
+    const trust = state.read((tx) => tx.federationTrust()).value
+    return { nowMs: clock.wallMs(), random, trust, members, files: this.#files?.content }
+  }
+
+  #advance(input: Input, context = this.#context()): readonly CAEffect[] {
+    if (input.kind === 'tick') this.#tickedAtMs = context.nowMs
     // A secondary's input can still be queued when the datacenter is promoted.
     if (this.#ca.kind === 'primary' && SECONDARY_INPUTS.has(input.kind)) return []
     // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
@@ -358,6 +353,7 @@ export class CADriver {
         this.#reply(effect.requestId, effect.ok ? undefined : effect.error, effect.ok ? effect.value : undefined)
         return undefined
       case 'store':
+      case 'store-trust':
         // Nothing to do: the record was written when the step that produced this effect ran.
         return undefined
       case 'log':
@@ -394,36 +390,24 @@ export class CADriver {
     else waiting?.reject(error instanceof HanseError ? error : caError('CA_NOT_READY', {}))
   }
 
-  #stored(): StoredCA | undefined {
-    return this.#dependencies.state.read(storedIn).value
-  }
-
-  /** @throws WRITE_CONFLICT if the stored records have changed since the step read them */
-  async #save({ clusterId, configuration, roots, authority, nextSerial, pruneAtMs }: StoredCA): Promise<void> {
-    const { state } = this.#dependencies
-    const signer = StoredSigningCa.of({
-      RootID: authority?.rootId ?? '',
-      CertPEM: authority?.certPem ?? '',
-      KeyPEM: authority?.keyPem ?? '',
-      Chain: authority?.chain ?? [],
-      NextSerial: nextSerial,
-      PruneAtMs: pruneAtMs,
-    })
-    const trusted = StoredRoots.of({
-      ClusterID: clusterId,
-      Configuration: CAConfiguration.of(configuration),
-      Roots: roots,
-    })
-    const { value: text } = await state.write((tx) => {
+  /**
+   * Writes a step's records in one transaction.
+   *
+   * @param trust - the trust record that the step has seen
+   * @throws WRITE_CONFLICT if the stored records have changed since the step read them
+   */
+  async #save(effects: readonly CAEffect[], trust?: FederationTrust): Promise<void> {
+    const record = effects.findLast((effect) => effect.kind === 'store')?.record
+    const changes = effects.filter((effect) => effect.kind === 'store-trust')
+    if (!record && changes.length === 0) return
+    const { value: text } = await this.#dependencies.state.write((tx) => {
       if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
-      tx.putCaAuthority(signer)
-      tx.putCaRoots(trusted)
-      // The roots from one snapshot may be stored again after a different snapshot was restored. `Origin` is the ID of
-      // the store that the restored data came from. If the active root's private key is missing, clear `Origin`, so
-      // that this store cannot be mistaken for the snapshot's store. A restore clears `Origin` in the same case
-      // (state/restore.ts).
-      const dataSet = tx.dataSet()
-      if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
+      if (changes.length > 0) {
+        const current = tx.federationTrust()
+        if (current?.Epoch !== trust?.Epoch || current?.Version !== trust?.Version) throw WRITE_CONFLICT
+      }
+      if (record) putStored(tx, record)
+      for (const { change } of changes) tx.updateFederationTrust(change)
       return textOf(storedIn(tx))
     })
     this.#known = { text, watch: undefined }
@@ -432,39 +416,9 @@ export class CADriver {
   #schedule(minDelayMs = 100): void {
     this.#timer?.cancel()
     if (this.#stop.signal.aborted || !this.#leading) return
-    const at = this.#ca.kind === 'primary' ? primaryWakeAtMs(this.#ca) : secondaryWakeAtMs(this.#ca)
+    const at = this.#ca.kind === 'primary' ? primaryWakeAtMs(this.#ca, this.#tickedAtMs) : secondaryWakeAtMs(this.#ca)
     const now = this.#dependencies.clock.wallMs()
     const delayMs = at === undefined ? MAX_TICK_MS : Math.min(MAX_TICK_MS, Math.max(minDelayMs, at - now))
-    this.#timer = this.#dependencies.clock.after(delayMs, () => {
-      this.#enqueue(async () => (this.#leading ? this.#step({ kind: 'tick' }) : undefined)).catch(() => undefined)
-    })
-  }
-
-  /** Watches the primary's roots from a secondary. */
-  async #watchPrimaryRoots(primary: PrimaryCAClient, signal: AbortSignal): Promise<void> {
-    const { log } = this.#dependencies
-    const backoff = new Backoff(ROOTS_RETRY, this.#dependencies)
-    let index = 0
-    while (!signal.aborted) {
-      this.#refetchRoots = new AbortController()
-      const refetch = this.#refetchRoots.signal
-      try {
-        const roots = await primary.roots(index, AbortSignal.any([signal, refetch]))
-        // A primary whose CA is not initialized yet returns no roots.
-        if (roots.ActiveRootID !== '' && !signal.aborted) {
-          await this.#enqueue(async () => (signal.aborted ? undefined : this.#step({ kind: 'roots', roots })))
-        }
-        index = roots.Index < index || refetch.aborted ? 0 : roots.Index
-        backoff.reset()
-      } catch (error) {
-        if (signal.aborted) return
-        index = 0
-        if (refetch.aborted) continue
-        if (backoff.failures === 0 && !netError.is(error, 'REMOTE_DC_UNREACHABLE')) {
-          log.warn('failed to read the roots of the primary datacenter, retrying', { error: messageOf(error) })
-        }
-        await backoff.pause(signal)
-      }
-    }
+    this.#timer = this.#dependencies.clock.after(delayMs, () => this.reconcile())
   }
 }

@@ -65,6 +65,10 @@ export const caError = errorTable({
     status: 500,
     message: ({ reason }: { reason: string }) => `error configuring provider: ${reason}`,
   },
+  CA_BAD_FILE: {
+    status: 500,
+    message: ({ path, reason }: { path: string; reason: string }) => `cannot use "${path}": ${reason}`,
+  },
   CA_BUSY: {
     status: 500,
     message: (_facts: None) => 'cannot change CA configuration: another change is in progress',
@@ -73,6 +77,16 @@ export const caError = errorTable({
     status: 500,
     message: ({ limit }: { limit: number }) => `cannot rotate the root certificate: ${limit} roots are still trusted`,
     hint: () => 'an old root is removed once twice the leaf TTL has passed since it was rotated out: try again then',
+  },
+  CA_TOO_MANY_ISSUERS: {
+    status: 429,
+    message: ({ datacenter, limit, minutes }: { datacenter: string; limit: number; minutes: number }) =>
+      `cannot sign an intermediate for datacenter "${datacenter}": it has had ${limit} in the last ${minutes} minutes`,
+    hint: () => 'the datacenter retries by itself, and signs with its current intermediate until then',
+  },
+  CA_ISSUER_REFUSED: {
+    status: 500,
+    message: ({ reason }: { reason: string }) => `cannot sign an intermediate: ${reason}`,
   },
   CA_NO_KEY: {
     status: 500,

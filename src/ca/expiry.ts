@@ -2,7 +2,7 @@
  * Certificate expiry for status output and metrics: roots, intermediates, leaves, and the TLS certificates of this
  * server's ports.
  */
-import { type CARoot, certificatesFromPem, summarizeCertificate } from '#codec'
+import { type CARoot, certificatesFromPem, maxPathLength, summarizeCertificate } from '#codec'
 import { colonHex, keyIdOf } from './certificates.ts'
 
 /** A certificate's role, as named in status output and metrics. */
@@ -47,6 +47,7 @@ const EXPIRES_SOON_FRACTION = 0.1
 
 type ReadCertificate = Pick<CertificateExpiry, 'name' | 'serial' | 'keyId' | 'notBeforeMs' | 'notAfterMs'> & {
   readonly subject: string
+  readonly signsOnlyLeaves: boolean
 }
 
 function read(pem: string, source: string): ReadCertificate | undefined {
@@ -55,6 +56,7 @@ function read(pem: string, source: string): ReadCertificate | undefined {
   const { subject, uris, dnsNames, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   return {
     subject,
+    signsOnlyLeaves: maxPathLength(certificate) === 0,
     name: /CN=([^,]+)/.exec(subject)?.[1] ?? uris[0] ?? dnsNames[0] ?? subject,
     serial: colonHex(Buffer.from(certificate.serialNumber, 'hex')),
     keyId: keyIdOf(certificate),
@@ -99,7 +101,8 @@ export class CertificateExpiries {
       for (const pem of IntermediateCerts ?? []) {
         const certificate = first(pem, 'intermediate')
         if (!certificate) continue
-        const crossSigned = certificate.subject !== ''
+        // An intermediate may have a subject too, but unlike a cross-signed root it signs only leaves.
+        const crossSigned = certificate.subject !== '' && !certificate.signsOnlyLeaves
         const active = Active && (crossSigned || certificate.keyId === SigningKeyID)
         found.push(expiryOf(crossSigned ? 'cross-signed root' : 'intermediate', certificate, nowMs, active))
       }

@@ -74,7 +74,11 @@ test('the leaf manager handles corrupt leaf certificates without throwing', () =
   all.start()
   const { certificate, keyPem } = all.leaf('dc1', 'web')
   const uri = certificate.ServiceURI
-  const { state } = stepLeafs({ leafs: new Map(), signingKeyId: '' }, { kind: 'want', uri }, all.moment)
+  const { state } = stepLeafs(
+    { leafs: new Map(), signingKeyId: '', isPrompt: false },
+    { kind: 'want', uri },
+    all.moment,
+  )
   const random = seededRandom(29)
   for (let round = 0; round < 400; round++) {
     const bad = { ...certificate, CertPEM: damaged(certificate.CertPEM, random) }

@@ -20,6 +20,11 @@ import { caError } from './errors.ts'
 export const MAX_LEAFS = 4096
 /** The window over which renewals are spread after a root rotation. */
 export const ROOT_CHANGE_SPREAD_MS = 30_000
+/**
+ * The time between renewals while proxies check issuers, where the next step of an eviction or rotation waits for the
+ * last leaf. It stays below the default limit of 50 certificates per second.
+ */
+const PROMPT_SPACING_MS = 25
 const RENEW_FROM_FRACTION = 0.6
 const RENEW_UNTIL_FRACTION = 0.9
 /**
@@ -60,6 +65,8 @@ export interface LeafManager {
    * arrive.
    */
   readonly signingKeyId: string
+  /** Whether leaves are renewed one right after the other when the signing CA changes, instead of within a window. */
+  readonly isPrompt: boolean
 }
 
 /** Inputs to the leaf manager. */
@@ -67,7 +74,11 @@ export type LeafInput =
   | { readonly kind: 'want'; readonly uri: string }
   /** Stops renewing a leaf that is no longer needed. */
   | { readonly kind: 'forget'; readonly uri: string }
-  | { readonly kind: 'roots'; readonly roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[] }
+  | {
+      readonly kind: 'roots'
+      readonly roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[]
+      readonly isPrompt?: boolean
+    }
   | { readonly kind: 'issued'; readonly uri: string; readonly certificate: IssuedCert; readonly keyPem: string }
   | { readonly kind: 'refused'; readonly uri: string; readonly reason: string }
   | { readonly kind: 'tick' }
@@ -94,7 +105,7 @@ export interface LeafStep {
 
 /** Returns the state of an agent that has no leaf certificates yet. */
 export function newLeafManager(): LeafManager {
-  return { leafs: new Map(), signingKeyId: '' }
+  return { leafs: new Map(), signingKeyId: '', isPrompt: false }
 }
 
 function withLeaf(state: LeafManager, leaf: Leaf): LeafManager {
@@ -129,7 +140,7 @@ const on: On = {
     leafs.delete(uri)
     return { state: { ...state, leafs }, effects: [] }
   },
-  roots: (state, { roots }, context) => onRoots(state, roots, context),
+  roots: (state, { roots, isPrompt = false }, context) => onRoots(state, roots, isPrompt, context),
   issued: (state, { uri, certificate, keyPem }, context) => issued(state, uri, certificate, keyPem, context),
   refused: (state, { uri, reason }, context) => refused(state, uri, reason, context),
   tick: (state, _input, { nowMs }) => {
@@ -159,16 +170,20 @@ function jitteredSoon({ nowMs, random }: CAStepContext): number {
 function onRoots(
   state: LeafManager,
   roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[],
+  isPrompt: boolean,
   context: CAStepContext,
 ): LeafStep {
   const signingKeyId = roots.find(({ Active }) => Active)?.SigningKeyID ?? ''
-  if (signingKeyId === '' || signingKeyId === state.signingKeyId) return { state, effects: [] }
+  if (signingKeyId === '' || (signingKeyId === state.signingKeyId && isPrompt === state.isPrompt))
+    return { state, effects: [] }
   const leafs = new Map(state.leafs)
+  let queued = 0
   for (const leaf of leafs.values()) {
     if (leaf.certificate === undefined || leaf.authorityKeyId === signingKeyId) continue
-    leafs.set(leaf.uri, { ...leaf, dueAtMs: Math.min(leaf.dueAtMs, jitteredSoon(context)) })
+    const soonMs = isPrompt ? context.nowMs + queued++ * PROMPT_SPACING_MS : jitteredSoon(context)
+    leafs.set(leaf.uri, { ...leaf, dueAtMs: Math.min(leaf.dueAtMs, soonMs) })
   }
-  return { state: { ...state, leafs, signingKeyId }, effects: [] }
+  return { state: { ...state, leafs, signingKeyId, isPrompt }, effects: [] }
 }
 
 function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: string, context: CAStepContext): LeafStep {
@@ -188,7 +203,8 @@ function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: str
   // If the signing server's clock is ahead of the local clock, the leaf is not valid yet. Retry after a delay rather
   // than immediately.
   const early = Date.parse(signed.ValidAfter) > context.nowMs
-  const dueAtMs = outdated ? Math.min(renewal, jitteredSoon(context)) : early ? context.nowMs + RETRY.maxMs : renewal
+  const soonMs = () => (state.isPrompt ? context.nowMs + RETRY.minMs : jitteredSoon(context))
+  const dueAtMs = outdated ? Math.min(renewal, soonMs()) : early ? context.nowMs + RETRY.maxMs : renewal
   const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, requestedAtMs: undefined, failures: 0, lastError: '' }
   return { state: withLeaf(state, next), effects: [{ kind: 'changed', uri, certificate }] }
 }

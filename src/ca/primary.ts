@@ -7,68 +7,63 @@
  * pruned. Throughout, old leaves verify because their root is still trusted, and new leaves verify against either the
  * new root or, through the cross-signed certificate, the old one.
  *
+ * While proxies check issuers, and in rotations and promotions by command, a new root is published first and signs only
+ * when all proxies trust it (primary-staging.ts). The primary then also signs with an intermediate (primary-issuers.ts).
+ *
  * Source: docs/protocol/federation.md §9.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { uuid } from '#base'
+import { type CAConfiguration, meshKeyIdentifier, privateKeyFromPem, type Signer, signerFromPem } from '#codec'
 import {
-  type CAConfiguration,
-  type CARoot,
-  meshKeyIdentifier,
-  parseCertificateRequest,
-  privateKeyFromPem,
-  signerFrom,
-  signerFromPem,
-  summarizeCertificate,
-} from '#codec'
-import {
-  allocateSerialNumber,
   type CACore,
   type CADatacenter,
   type CAEffect,
   type CAStepContext,
   hasSameKeySpec,
   MAX_ROOTS,
-  markRotatedOut,
   newCACore,
   replyError,
   replyOk,
   restoreCACore,
-  type SigningAuthority,
   type Step,
   type StoredCA,
   signLeaf,
   storeEffect,
   withCAConfiguration,
 } from './authority.ts'
-import {
-  authorityKeyIdOf,
-  caRootRecord,
-  certificateId,
-  crossSign,
-  isIssuedBy,
-  keyIdOf,
-  makeIntermediate,
-  makeRoot,
-  timeText,
-} from './certificates.ts'
+import { certificateId } from './certificates.ts'
 import { type CheckedConfiguration, checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
-import { formatSpiffeId, parseSpiffeId, trustDomainOf } from './names.ts'
-import { checkRoot } from './root-check.ts'
+import { trustDomainOf } from './names.ts'
+import { ownIssuerWakeAtMs, reconcileOwnIssuer, signIntermediate, stageOwnIssuer } from './primary-issuers.ts'
+import { generatedRoot, installRoot, otherRoots, pruneRoots, pruneWakeAtMs, signsWithRoot } from './primary-roots.ts'
+import {
+  advanceRotation,
+  hasRoomForRoot,
+  isRotating,
+  needsGeneratedRoot,
+  nextRootWakeAtMs,
+  type RotationRequest,
+  reconcileNextRoot,
+  stageRoot,
+  stagesRootChanges,
+} from './primary-staging.ts'
+import { checkRoot, isSupportedKey } from './root-check.ts'
 
-/** The number of random bytes in a root's common name. */
-const NAME_ID_BYTES = 5
-const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
-const MIN_RSA_BITS = 2048
+/** What the key that is being generated is for. */
+type Making =
+  /** The first root, or a root that a configuration change needs. */
+  | { readonly purpose: 'root'; readonly configuration: CheckedConfiguration; readonly requestId: number | undefined }
+  /** The root of a rotation or a promotion, or the primary's own intermediate. */
+  | { readonly purpose: 'staged root' | 'issuer'; readonly requestId?: undefined }
 
 /** The state of the primary CA. */
 export interface PrimaryCA extends CACore {
   readonly kind: 'primary'
   /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
   readonly isFederated: boolean
-  /** A root creation or rotation that is waiting for its new key to be generated. */
-  readonly making: { readonly configuration: CheckedConfiguration; readonly requestId: number | undefined } | undefined
+  readonly making: Making | undefined
 }
 
 /** Inputs to the primary CA. */
@@ -81,7 +76,14 @@ export type PrimaryInput =
   | { readonly kind: 'key-failed'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
   | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
-  | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
+  /** `datacenter` is the one in the caller's server certificate. */
+  | {
+      readonly kind: 'sign-intermediate'
+      readonly requestId: number
+      readonly csr: string
+      readonly datacenter?: string | undefined
+    }
+  | { readonly kind: 'rotation'; readonly rotation: RotationRequest }
   /** Runs scheduled work. Sent at `primaryWakeAtMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
 
@@ -121,16 +123,17 @@ const on: On = {
       if (signsWithRoot(restored)) return tick(restored, context)
       // A secondary datacenter has been promoted to primary. The datacenter's intermediate cannot sign other
       // intermediates, so the datacenter needs a new root.
+      if (restored.authority && stagesRootChanges(context)) return tick(restored, context)
       if (restored.authority) return change(restored, restored.configuration, undefined, context)
     }
     const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(context.random) }
-    return change(begun, begun.configuration, undefined, context)
+    return context.files ? tick(begun, context) : change(begun, begun.configuration, undefined, context)
   },
   adopt: (state, { stored }) => ({
     state: restoreCACore(state, stored, checkConfiguration(stored.configuration)),
     effects: [],
   }),
-  key: (state, { key }, context) => rotate(state, key, undefined, context),
+  key: (state, { key }, context) => onKey(state, key, context),
   'key-failed': (state, { reason }) => {
     const { requestId } = state.making ?? {}
     const error = caError('CA_NO_KEY', { reason })
@@ -146,13 +149,14 @@ const on: On = {
     }
   },
   'sign-leaf': (state, { requestId, csr }, { nowMs }) => signLeaf(state, requestId, csr, nowMs),
-  'sign-intermediate': (state, { requestId, csr }, { nowMs }) => {
+  'sign-intermediate': (state, request, context) => {
     try {
-      return signIntermediate(state, requestId, csr, nowMs)
+      return signIntermediate(state, request, context)
     } catch (error) {
-      return { state, effects: [replyError(requestId, error)] }
+      return { state, effects: [replyError(request.requestId, error)] }
     }
   },
+  rotation: (state, { rotation }, context) => advanceRotation(state, rotation, context),
   tick: (state, _input, context) => tick(state, context),
 }
 
@@ -176,22 +180,20 @@ function configure(
   const checked = checkConfiguration(requested)
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
-  if (!needsNewRoot(state, checked)) {
+  if (context.files && checked.settings.given) {
+    throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey cannot be set while "connect.ca_cert_file" is' })
+  }
+  if (context.files || !needsNewRoot(state, checked)) {
     const next = withCAConfiguration(state, checked, context.nowMs)
     return { state: next, effects: [storeEffect(next), replyOk(requestId, true)] }
   }
+  if (isRotating(state)) throw caError('CA_BUSY', {})
   const rootPem = checked.settings.given?.rootPem
   const givenId = rootPem ? certificateId(new X509Certificate(givenCertificate(rootPem))) : undefined
-  if (otherRoots(state.roots, givenId).length >= MAX_ROOTS) throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
+  const isFull = otherRoots(state.roots, givenId).length >= MAX_ROOTS
+  if (isFull && !(stagesConfiguredRoot(state, context) && hasRoomForRoot(state, context)))
+    throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
   return change(state, checked, requestId, context)
-}
-
-/**
- * Returns all roots except `exceptId`, without duplicates. Earlier Hanse versions stored a second record for a root
- * when the CA rotated back to that root.
- */
-function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
-  return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
 /**
@@ -204,15 +206,16 @@ export function withoutPendingRotation(state: PrimaryCA): PrimaryCA {
 /** Whether the requested configuration needs a root other than the active one. */
 function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguration): boolean {
   const current = state.configuration
+  const latestPem = (state.staging.nextRoot ?? state.authority)?.signer.certPem ?? ''
   if (settings.given?.rootPem) {
     const requested = new X509Certificate(givenCertificate(settings.given.rootPem))
-    return requested.fingerprint256 !== new X509Certificate(state.authority?.signer.certPem ?? '').fingerprint256
+    return requested.fingerprint256 !== new X509Certificate(latestPem).fingerprint256
   }
   if (settings.given?.keyPem) {
     const requested = createPublicKey(privateKeyFromPem(settings.given.keyPem, 'PrivateKey'))
     // Avoids KeyObject.equals(): for keys of different types it leaves an error in OpenSSL's error queue, which makes
     // parsing the next key fail.
-    const activeKey = new X509Certificate(state.authority?.signer.certPem ?? '').publicKey
+    const activeKey = new X509Certificate(latestPem).publicKey
     return !meshKeyIdentifier(activeKey).equals(meshKeyIdentifier(requested))
   }
   const wasGiven = current.shown.Config?.RootCert !== undefined && shown.Config?.RootCert === undefined
@@ -227,22 +230,6 @@ function givenCertificate(pem: string): string {
   }
 }
 
-/** Whether the CA has the active root's private key. */
-function signsWithRoot({ authority, roots }: PrimaryCA): boolean {
-  return authority !== undefined && isRootCertificate(authority.signer.certPem, authority.rootId, roots)
-}
-
-/**
- * Whether a CA's signing certificate is the root itself rather than an intermediate. Only a primary datacenter signs
- * with the root.
- */
-export function isRootCertificate(certPem: string, rootId: string, roots: readonly CARoot[]): boolean {
-  const root = roots.find(({ ID }) => ID === rootId)
-  if (root === undefined || certPem === '') return false
-  const [one, other] = [root.RootCert, certPem].map((pem) => new X509Certificate(pem).fingerprint256)
-  return one === other
-}
-
 /**
  * Starts a root rotation, or the creation of the first root: immediately if a key was supplied, otherwise once a key
  * has been generated.
@@ -253,141 +240,78 @@ function change(
   requestId: number | undefined,
   context: CAStepContext,
 ): Step<PrimaryCA> {
-  const making = { configuration, requestId }
+  const making = { purpose: 'root', configuration, requestId } as const
   const { given, key } = configuration.settings
   if (!given) return { state: { ...state, making }, effects: [{ kind: 'make-key', key }] }
   if (given.keyPem === '') throw caError('CA_BAD_CONFIG', { reason: 'RootCert needs its PrivateKey' })
   const givenKey = privateKeyFromPem(given.keyPem, 'PrivateKey')
-  checkKeyKind(givenKey)
-  if (given.rootPem === '') return rotate({ ...state, making }, givenKey, undefined, context)
+  if (!isSupportedKey(givenKey)) {
+    throw caError('CA_BAD_CONFIG', { reason: 'PrivateKey must be EC on a NIST curve, or RSA of 2048 bits or more' })
+  }
+  if (given.rootPem === '') return rotate(state, givenKey, making, context)
   const signer = signerFromPem(given.rootPem, given.keyPem, 'RootCert')
   const { datacenter, isFederated } = state
   checkRoot(signer, { trustDomain: trustDomainOf(state.clusterId), datacenter, isFederated, nowMs: context.nowMs })
-  return rotate({ ...state, making }, signer.key, signer.certPem, context)
+  return rotate(state, signer, making, context)
 }
 
-/**
- * An operator-supplied key must be of a type that the CA also generates. Proxies cannot verify signatures from other
- * key types.
- */
-function checkKeyKind(key: KeyObject): void {
-  const { namedCurve = '', modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
-  if (key.asymmetricKeyType === 'ec' && CURVES.includes(namedCurve)) return
-  if (key.asymmetricKeyType === 'rsa' && modulusLength >= MIN_RSA_BITS) return
-  throw caError('CA_BAD_CONFIG', { reason: 'PrivateKey must be EC on a NIST curve, or RSA of 2048 bits or more' })
-}
-
-/** Rotates to a new root, either created with `key` or supplied as `certPem`. */
+/** Rotates to the root that a configuration needs, at once or when all proxies trust the root. */
 function rotate(
   state: PrimaryCA,
-  key: KeyObject,
-  certPem: string | undefined,
+  root: Signer | KeyObject,
+  { configuration, requestId }: Extract<Making, { purpose: 'root' }>,
   context: CAStepContext,
 ): Step<PrimaryCA> {
-  const { making } = state
-  // Ignore a generated key that no rotation is waiting for. Such a key was requested before a restart, or was requested
+  // Another server has created the first root in the meantime.
+  if (requestId === undefined && signsWithRoot(state)) return { state, effects: [] }
+  const configured = withCAConfiguration(state, configuration, context.nowMs)
+  const made = 'certPem' in root ? { state: configured, signer: root } : generatedRoot(configured, root, context)
+  const crossSigns = !configuration.settings.forceWithoutCrossSigning
+  const leafTtlMs = Math.max(state.configuration.settings.leafTtlMs, configuration.settings.leafTtlMs)
+  const step =
+    requestId !== undefined && stagesConfiguredRoot(state, context)
+      ? stageRoot(made.state, made.signer, context)
+      : installRoot(made.state, made.signer, { crossSigns, leafTtlMs }, context)
+  return requestId === undefined ? step : { ...step, effects: [...step.effects, replyOk(requestId, true)] }
+}
+
+/** Proxies that check issuers would reject a new root's leaves despite cross-signing, so the root is then staged. */
+function stagesConfiguredRoot(state: PrimaryCA, context: CAStepContext): boolean {
+  return context.trust?.IssuerBinding === 'enforced' || state.staging.nextRoot !== undefined
+}
+
+function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): Step<PrimaryCA> {
+  const { making } = waiting
+  const state = withoutPendingRotation(waiting)
+  // Ignore a generated key that nothing is waiting for. Such a key was requested before a restart, or was requested
   // twice.
   if (!making) return { state, effects: [] }
-  // Another server has created the first root in the meantime.
-  if (making.requestId === undefined && signsWithRoot(state))
-    return { state: { ...state, making: undefined }, effects: [] }
-  const { nowMs, random } = context
-  const { settings } = making.configuration
-  const own = allocateSerialNumber({ ...state, making: undefined })
-  const cross = allocateSerialNumber(own.state)
-  const clusterId = state.clusterId
-  const nameId = random
-    .bytes(NAME_ID_BYTES)
-    .reduce((id, byte) => id * 256 + byte, 0)
-    .toString(36)
-  const publicKey = createPublicKey(key)
-  const root = { clusterId, nameId, serial: own.serial, publicKey, privateKey: key, nowMs, ttlMs: settings.rootTtlMs }
-  const rootPem = certPem ?? makeRoot(root)
-  const old = state.authority
-  const crossed =
-    old && signsWithRoot(state) && !settings.forceWithoutCrossSigning
-      ? crossSigned(rootPem, old, cross.serial, nowMs)
-      : []
-  const row = caRootRecord(rootPem, clusterId, crossed)
-  const signer = signerFrom(rootPem, key, 'root')
-  const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
-  const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
-  // Prune the old root no later than its expiry. If the new root is a renewal of the old root, a proxy that trusts both
-  // could pick the expired root and reject the chain.
-  const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
-  const { [row.ID]: _, ...others } = state.pruneAtMs
-  const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
-  const roots = [...otherRoots(state.roots, row.ID).map((each) => markRotatedOut(each, timeText(nowMs))), row]
-  const next = { ...withCAConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
-  const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
-  const done: CAEffect[] = making.requestId === undefined ? [] : [replyOk(making.requestId, true)]
-  return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }, ...done] }
+  if (making.purpose === 'root') return rotate(state, key, making, context)
+  if (making.purpose === 'issuer') return stageOwnIssuer(state, key, context)
+  if (!needsGeneratedRoot(state, context)) return { state, effects: [] }
+  const made = generatedRoot(state, key, context)
+  return stageRoot(made.state, made.signer, context)
+}
+
+/** Takes the first step that is due. The driver ticks again after every change that it stores. */
+function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
+  if (state.making) return { state, effects: [] }
+  const withKey = (purpose: 'staged root' | 'issuer'): Step<PrimaryCA> => ({
+    state: { ...state, making: { purpose } },
+    effects: [{ kind: 'make-key', key: state.configuration.settings.key }],
+  })
+  if (needsGeneratedRoot(state, context)) return withKey('staged root')
+  const step = reconcileNextRoot(state, context) ?? reconcileOwnIssuer(state, context) ?? pruneRoots(state, context)
+  return step === 'needs key' ? withKey('issuer') : (step ?? { state, effects: [] })
 }
 
 /**
- * Returns the cross-signed certificates that link a new root to earlier roots. A certificate that was signed by the new
- * root's own key is omitted, because it would only form a loop in the chain. Such certificates occur after a renewal
- * with the same key, or after a rotation back to an earlier root.
+ * When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled.
+ *
+ * @param tickedAtMs - the time of the last tick. Staged steps that were due then are waiting for other datacenters
  */
-function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
-  const root = new X509Certificate(rootPem)
-  return [crossSign(rootPem, old.signer, serial, nowMs), ...old.chain].filter((pem) => {
-    const certificate = new X509Certificate(pem)
-    return summarizeCertificate(certificate).notAfterMs > nowMs && !isIssuedBy(certificate, root)
-  })
-}
-
-function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowMs: number): Step<PrimaryCA> {
-  const { authority } = state
-  if (!authority) throw caError('CA_NOT_READY', {})
-  const request = parseCertificateRequest(csr)
-  const { uris, dnsNames, ipAddresses, otherNames } = request
-  const uri = uris[0] ?? ''
-  if (uris.length !== 1 || dnsNames.length + ipAddresses.length + otherNames > 0) {
-    throw caError('CA_CSR_NAMES', { reason: `it requests ${uris.length} URIs and other names` })
-  }
-  const id = parseSpiffeId(uri)
-  if (id.trustDomain !== authority.trustDomain) {
-    throw caError('CA_CSR_TRUST_DOMAIN', { asked: id.trustDomain, ours: authority.trustDomain })
-  }
-  if (id.kind !== 'authority' || !request.authority || formatSpiffeId(id) !== uri) {
-    throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a CA certificate for the trust domain' })
-  }
-  const { state: next, serial, stored } = allocateSerialNumber(state)
-  const ttlMs = state.configuration.settings.intermediateTtlMs
-  const pem = makeIntermediate(request, authority.signer, serial, nowMs, ttlMs)
-  return { state: next, effects: [...stored, replyOk(requestId, pem)] }
-}
-
-/** Whether a cross-signed certificate is still useful: it has not expired, and its issuer is still trusted. */
-function isStillUseful(pem: string, trustedKeyIds: readonly string[], nowMs: number): boolean {
-  const certificate = new X509Certificate(pem)
-  return summarizeCertificate(certificate).notAfterMs > nowMs && trustedKeyIds.includes(authorityKeyIdOf(certificate))
-}
-
-/** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
-function tick(state: PrimaryCA, { nowMs }: CAStepContext): Step<PrimaryCA> {
-  const { authority } = state
-  const wakeAt = primaryWakeAtMs(state)
-  if (!authority || wakeAt === undefined || wakeAt > nowMs) return { state, effects: [] }
-  const gone = state.roots.filter(({ ID, Active }) => !Active && (state.pruneAtMs[ID] ?? 0) <= nowMs)
-  const kept = state.roots.filter((row) => !gone.includes(row))
-  const keyIds = kept.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
-  const chain = authority.chain.filter((pem) => isStillUseful(pem, keyIds, nowMs))
-  const intermediates = chain.length === 0 ? null : chain
-  const roots = kept.map((row) => (row.Active ? { ...row, IntermediateCerts: intermediates } : row))
-  const pruneAtMs = Object.fromEntries(
-    Object.entries(state.pruneAtMs).filter(([id]) => roots.some(({ ID }) => ID === id)),
-  )
-  const next = { ...state, roots, pruneAtMs, authority: { ...authority, chain } }
-  const logs = gone.map(({ ID }): CAEffect => ({ kind: 'log', level: 'info', text: `root certificate ${ID} pruned` }))
-  return { state: next, effects: [storeEffect(next), ...logs] }
-}
-
-/** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
-export function primaryWakeAtMs(state: PrimaryCA): number | undefined {
-  const pruned = state.roots.filter(({ Active }) => !Active).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
-  const crossed = (state.authority?.chain ?? []).map((pem) => summarizeCertificate(new X509Certificate(pem)).notAfterMs)
-  const times = [...pruned, ...crossed]
+export function primaryWakeAtMs(state: PrimaryCA, tickedAtMs = 0): number | undefined {
+  const staged = [...nextRootWakeAtMs(state), ...ownIssuerWakeAtMs(state)].filter((at) => at > tickedAtMs)
+  const times = [...pruneWakeAtMs(state), ...staged]
   return times.length === 0 ? undefined : Math.min(...times)
 }

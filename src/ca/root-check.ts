@@ -2,7 +2,7 @@
  * Checks that an operator-supplied root certificate works before it replaces the active root. The check signs and
  * verifies a trial certificate chain of each form that the mesh uses. Stored roots are not checked again.
  */
-import { X509Certificate } from 'node:crypto'
+import { type KeyObject, X509Certificate } from 'node:crypto'
 import {
   chainProblem,
   createCertificateRequest,
@@ -18,6 +18,8 @@ import { formatSpiffeId, serviceId } from './names.ts'
 /** Tolerance for a root that was just created on a host whose clock is ahead. */
 const CLOCK_SKEW_MS = 60_000
 const TRIAL_TTL_MS = 3_600_000
+const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
+const MIN_RSA_BITS = 2048
 
 /** The context in which a root certificate will be used. */
 export interface RootCheckContext {
@@ -28,13 +30,24 @@ export interface RootCheckContext {
   readonly nowMs: number
 }
 
+/**
+ * Whether an operator-supplied key is of a type that the CA also generates. Proxies cannot verify signatures from other
+ * key types.
+ */
+export function isSupportedKey(key: KeyObject): boolean {
+  const { namedCurve = '', modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
+  if (key.asymmetricKeyType === 'ec') return CURVES.includes(namedCurve)
+  return key.asymmetricKeyType === 'rsa' && modulusLength >= MIN_RSA_BITS
+}
+
 /** @throws CA_BAD_CONFIG */
 export function checkRoot(root: Signer, use: RootCheckContext): void {
   const problem = rootProblem(root, use)
   if (problem !== undefined) throw caError('CA_BAD_CONFIG', { reason: `RootCert ${problem}` })
 }
 
-function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
+/** Returns why a certificate cannot be the mesh's root, as a phrase that follows the certificate's name. */
+export function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const wanted = `spiffe://${use.trustDomain}`

@@ -1,14 +1,14 @@
 /**
  * The root records that a secondary publishes: the primary's roots, validated on arrival, with this datacenter's
  * intermediate added to the root that issued it. Roots that the primary has pruned are kept while local leaves may
- * still chain to them.
+ * still chain to them, unless the trust record lists them as dropped.
  *
  * Source: docs/protocol/federation.md §9.
  */
 import { X509Certificate } from 'node:crypto'
-import { CARoot, type IndexedCARoots, summarizeCertificate, ZERO_TIME } from '#codec'
-import { type CACore, MAX_ROOTS, markRotatedOut } from './authority.ts'
-import { certificateId, colonHex, isIssuedBy, timeText } from './certificates.ts'
+import { CARoot, type IndexedCARoots, ZERO_TIME } from '#codec'
+import { type CACore, type CAStepContext, MAX_ROOTS, markRotatedOut } from './authority.ts'
+import { certificateId, colonHex, crossSignedCertificatesOf, isIssuedBy, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** The ConnectCA.Roots response without its query metadata. */
@@ -59,7 +59,7 @@ export function activeRootOf(rows: readonly CARoot[]): CARoot | undefined {
 /** Updates the published roots: the primary's, with the local intermediate added to the root that issued it. */
 export function withPublishedRoots<S extends CACore & { readonly primaryRoots: readonly CARoot[] }>(
   state: S,
-  nowMs: number,
+  { nowMs, trust }: CAStepContext,
 ): S {
   const { authority, primaryRoots, roots } = state
   const at = timeText(nowMs)
@@ -73,26 +73,20 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
     }
     return markRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
+  const isStillNeeded = (id: string) => (state.pruneAtMs[id] ?? 0) > nowMs && !trust?.DroppedRoots?.includes(id)
   const keep = roots
     .filter(({ ID }) => !primaryRoots.some((row) => row.ID === ID))
-    .filter(({ ID }) => ID === authority?.rootId || (state.pruneAtMs[ID] ?? 0) > nowMs)
+    .filter(({ ID }) => ID === authority?.rootId || ID === state.staging.issuer?.rootId || isStillNeeded(ID))
     .map((row) => (row.ID === authority?.rootId ? row : markRotatedOut(row, at)))
   const rows = primaryRoots.length === 0 ? roots : [...keep, ...ours]
   const chain = authority && rows.find(({ ID }) => ID === authority.rootId)?.IntermediateCerts
   return { ...state, roots: rows, authority: authority && { ...authority, chain: chain ?? authority.chain } }
 }
 
-/** Returns the unexpired cross-signed certificates that link other roots to the root in `row`. */
-export function crossSignedCertificatesOf(row: CARoot, nowMs: number): readonly string[] {
-  return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
-}
-
-export function notAfterMs(pem: string): number {
-  return summarizeCertificate(new X509Certificate(pem)).notAfterMs
-}
-
 function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], intermediate: string): CARoot {
-  return CARoot.of({ ...row, Active: true, SigningKeyID: colonHex(keyId), IntermediateCerts: [...cross, intermediate] })
+  // A former primary signs with the root itself until it gets an intermediate.
+  const IntermediateCerts = intermediate === row.RootCert ? cross : [...cross, intermediate]
+  return CARoot.of({ ...row, Active: true, SigningKeyID: colonHex(keyId), IntermediateCerts })
 }
 
 /**

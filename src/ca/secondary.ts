@@ -7,6 +7,8 @@
  * active here, so the secondary keeps working without the primary. A rejected request (missing or insufficient
  * replication token) is retried indefinitely.
  *
+ * While proxies check issuers, a new intermediate waits until the primary releases it (secondary-staging.ts).
+ *
  * The secondary trusts all of the primary's roots. It also keeps trusting a root that the primary has pruned, for as
  * long as local leaves may still chain to that root.
  *
@@ -28,6 +30,7 @@ import {
   type CAEffect,
   type CAStepContext,
   hasSameKeySpec,
+  leafSignerOf,
   newCACore,
   replyError,
   replyOk,
@@ -39,18 +42,13 @@ import {
   storeEffect,
   withCAConfiguration,
 } from './authority.ts'
+import { crossSignedCertificatesOf, notAfterMs } from './certificates.ts'
 import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
-import {
-  activeRootOf,
-  crossSignedCertificatesOf,
-  notAfterMs,
-  type RootsResponse,
-  rootOf,
-  validateRoots,
-  withPublishedRoots,
-} from './secondary-roots.ts'
+import { activeRootOf, type RootsResponse, rootOf, validateRoots, withPublishedRoots } from './secondary-roots.ts'
+import { isInListingGrace, LISTING_GRACE_MS, needsListedIssuer, nextIssuerVerdict } from './secondary-staging.ts'
+import { lastResortAtMs, type StagedSigner } from './staging.ts'
 
 /**
  * Backoff after the primary rejects a request. The cause, such as a missing replication token, is often fixed within
@@ -81,6 +79,8 @@ export interface SecondaryCA extends CACore {
    * time, during which the intermediate is used without being renewed.
    */
   readonly lateArrival: { readonly atMs: number; readonly untilMs: number } | undefined
+  /** Until this wall-clock time, the trust record may lack the newest intermediate only because replication lags. */
+  readonly listingGraceUntilMs: number
   readonly failures: number
   readonly retryAtMs: number
   /** The last attempt's error, for display; empty after a success. */
@@ -121,6 +121,7 @@ export function newSecondaryCA(place: CADatacenter, nowMs: number, configuration
     wanted: undefined,
     renewNow: false,
     lateArrival: undefined,
+    listingGraceUntilMs: 0,
     failures: 0,
     retryAtMs: 0,
     lastError: '',
@@ -136,7 +137,10 @@ type On = {
 }
 
 const on: On = {
-  start: (state, { stored }) => ({ state: stored ? restored(state, stored) : state, effects: [] }),
+  start: (state, { stored }, { nowMs, trust }) => {
+    const listingGraceUntilMs = trust?.IssuerBinding ? nowMs + LISTING_GRACE_MS : 0
+    return { state: stored ? { ...restored(state, stored), listingGraceUntilMs } : state, effects: [] }
+  },
   adopt: (state, { stored }, context) => reconcileIntermediate(restored(state, stored), context),
   follow: (state) => ({ state: { ...state, ...IDLE_STATE, primaryRoots: [] }, effects: [] }),
   roots: (state, { roots }, context) => onRoots(state, roots, context),
@@ -209,7 +213,7 @@ function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContex
   }
   const activeChanged = activeRootOf(state.primaryRoots)?.ID !== roots.ActiveRootID
   const updated = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
-  const next = withPublishedRoots(updated, context.nowMs)
+  const next = withPublishedRoots(updated, context)
   if (changed(state, next)) effects.push(storeEffect(next))
   return prependEffects(effects, reconcileIntermediate(next, context))
 }
@@ -254,16 +258,36 @@ function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number)
 }
 
 /** Requests a new intermediate if one is needed and no request is in progress. */
-function reconcileIntermediate(state: SecondaryCA, { nowMs }: CAStepContext): Step<SecondaryCA> {
+function reconcileIntermediate(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
+  const { nowMs } = context
   const active = activeRootOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
-  if (hasIntermediateUnder(state, active.ID, nowMs)) return { state: { ...state, ...IDLE_STATE }, effects: [] }
+  if (state.staging.nextIssuer) return reconcileNextIssuer(state, state.staging.nextIssuer, active, context)
+  if (hasIntermediateUnder(state, active.ID, nowMs) && !needsListedIssuer(state, context))
+    return { state: { ...state, ...IDLE_STATE }, effects: [] }
   const isInProgress =
     state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < INTERMEDIATE_TIMEOUT_MS
   const waits = nowMs < state.retryAtMs && state.retryAtMs <= nowMs + RETRY.maxMs
   if (isInProgress || waits) return { state, effects: [] }
   const wanted: PendingIntermediate = { rootId: active.ID, sinceMs: nowMs, key: undefined }
   return { state: { ...state, wanted }, effects: [{ kind: 'make-key', key: state.configuration.settings.key }] }
+}
+
+/** Activates or discards the intermediate that waits for its release, or lets it wait. */
+function reconcileNextIssuer(
+  state: SecondaryCA,
+  next: StagedSigner,
+  active: CARoot,
+  context: CAStepContext,
+): Step<SecondaryCA> {
+  const isDue = !hasIntermediateUnder(state, active.ID, context.nowMs)
+  const verdict = nextIssuerVerdict(state, next, { activeRootId: active.ID, isDue }, context)
+  if (verdict === 'wait') return { state, effects: [] }
+  if (verdict === 'activate') return activate(state, next, active, context)
+  const discarded = { ...state, staging: { ...state.staging, nextIssuer: undefined } }
+  const step =
+    verdict === 'outdated' ? reconcileIntermediate(discarded, context) : failed(discarded, UNLISTED_ERROR, context)
+  return prependEffects([storeEffect(discarded)], step)
 }
 
 function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): Step<SecondaryCA> {
@@ -305,13 +329,14 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
       return failed(state, ROOT_FORBIDS_INTERMEDIATES_ERROR, context)
     if (!row.Active && hasIntermediateUnder(state, row.ID, context.nowMs))
       return failed(state, INACTIVE_ROOT_ERROR, context)
-    const authority = {
-      signer,
-      chain: [...crossSignedCertificatesOf(row, context.nowMs), signer.certPem],
-      rootId: row.ID,
-      trustDomain,
-    }
-    return activate({ ...state, authority }, state.authority?.rootId, context)
+    const next = { signer, rootId: row.ID }
+    const isListable = facts.subject !== '' || context.trust?.IssuerBinding
+    const arrived = { ...state, listingGraceUntilMs: isListable ? context.nowMs + LISTING_GRACE_MS : 0 }
+    if (!context.trust?.IssuerBinding || !state.authority) return activate(arrived, next, row, context)
+    // The primary signs with a new root as soon as it has activated the root, which this datacenter may not know yet.
+    if (!row.Active) return failed(state, INACTIVE_ROOT_ERROR, context)
+    const staged = { ...arrived, wanted: undefined, lastError: '', staging: { ...state.staging, nextIssuer: next } }
+    return prependEffects([storeEffect(staged)], reconcileIntermediate(staged, context))
   } catch (error) {
     const reason = error instanceof HanseError ? error.message : 'unreadable'
     return failed(state, `cannot use the intermediate certificate that the primary signed: ${reason}`, context)
@@ -321,6 +346,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
 const LATE_INTERMEDIATE_WARNING =
   "the new intermediate certificate was already past half of its lifetime on arrival: the local clock is ahead of the primary's, or the root expires soon"
 const INACTIVE_ROOT_ERROR = 'the primary signed the intermediate certificate with a root that is not its active one'
+const UNLISTED_ERROR = "the federation's trust record does not list the new intermediate certificate"
 const ROOT_FORBIDS_INTERMEDIATES_ERROR =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set a different root in the primary with "hanse connect ca set-config"'
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
@@ -329,9 +355,19 @@ const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs:
  * Activates the new intermediate. Leaves signed by the old intermediate stay valid, because the old intermediate's root
  * is kept for twice the leaf TTL.
  */
-function activate(state: SecondaryCA, oldRootId: string | undefined, context: CAStepContext): Step<SecondaryCA> {
+function activate(
+  before: SecondaryCA,
+  { signer }: StagedSigner,
+  row: CARoot,
+  context: CAStepContext,
+): Step<SecondaryCA> {
   const { nowMs } = context
-  const rootId = state.authority?.rootId ?? ''
+  const rootId = row.ID
+  const oldRootId = leafSignerOf(before)?.rootId
+  const chain = [...crossSignedCertificatesOf(row, nowMs), signer.certPem]
+  // A former primary gives up the root's key here, together with everything that it had staged.
+  const authority = { signer, chain, rootId, trustDomain: trustDomainOf(before.clusterId) }
+  const state = { ...before, authority, staging: {} }
   const rotated = oldRootId !== undefined && oldRootId !== rootId
   const oldRoot = state.roots.find(({ ID }) => ID === oldRootId)
   const expiresMs = oldRoot ? notAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
@@ -343,7 +379,9 @@ function activate(state: SecondaryCA, oldRootId: string | undefined, context: CA
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
   const lateArrival = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
-  const next = withPublishedRoots({ ...state, ...IDLE_STATE, lateArrival: lateArrival, retryAtMs, pruneAtMs }, nowMs)
+  // The key type may have been changed again while the intermediate was waiting for its release.
+  const renewNow = signsWithOtherKey(state)
+  const next = withPublishedRoots({ ...state, ...IDLE_STATE, renewNow, lateArrival, retryAtMs, pruneAtMs }, context)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
   if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE_INTERMEDIATE_WARNING })
@@ -372,7 +410,8 @@ function configure(
 function tick(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
   const { nowMs } = context
   const pruneAtMs = Object.fromEntries(Object.entries(state.pruneAtMs).filter(([, at]) => at > nowMs))
-  const next = withPublishedRoots({ ...state, pruneAtMs }, nowMs)
+  const listingGraceUntilMs = isInListingGrace(state, nowMs) ? state.listingGraceUntilMs : 0
+  const next = withPublishedRoots({ ...state, pruneAtMs, listingGraceUntilMs }, context)
   const effects: CAEffect[] = changed(state, next) ? [storeEffect(next)] : []
   return prependEffects(effects, reconcileIntermediate(next, context))
 }
@@ -384,7 +423,10 @@ export function secondaryWakeAtMs(state: SecondaryCA): number | undefined {
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
   const times = [...Object.values(state.pruneAtMs), ...crossed.map(notAfterMs)]
   if (state.primaryRoots.length > 0) {
-    if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_TIMEOUT_MS)
+    const current = leafSignerOf(state)
+    if (state.listingGraceUntilMs > 0) times.push(state.listingGraceUntilMs)
+    if (state.staging.nextIssuer && current) times.push(lastResortAtMs(current, state.configuration.settings.leafTtlMs))
+    else if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_TIMEOUT_MS)
     else if (state.lastError !== '') times.push(state.retryAtMs)
     else times.push(Math.max(lifetimeOf(state).renewAtMs, state.lateArrival?.untilMs ?? 0))
   }

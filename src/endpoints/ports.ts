@@ -85,8 +85,8 @@ export interface EventPort {
 /** This datacenter's CA. */
 export interface CAPort {
   sign(csr: string): Promise<IssuedCert>
-  /** Signs the CSR of an intermediate CA. @returns the certificate in PEM */
-  signIntermediate(csr: string): Promise<string>
+  /** Signs an intermediate CA for the datacenter in the caller's certificate. @returns the certificate in PEM */
+  signIntermediate(csr: string, datacenter: string | undefined): Promise<string>
   configure(configuration: CAConfiguration): Promise<void>
 }
 

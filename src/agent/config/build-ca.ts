@@ -7,6 +7,7 @@ import { checkConfiguration, DEFAULT_CONFIGURATION } from '#ca'
 import { CAConfiguration } from '#codec'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
+import type { RuntimeConfig } from './runtime.ts'
 
 /**
  * Matches Consul's `cluster_id` key, which determines the trust domain. The cluster ID can never change, so it is not
@@ -28,6 +29,21 @@ export function buildClusterId(reader: TreeReader, problems: ConfigProblems): st
   const [key, problem] = ['connect.ca_config', '"cluster_id" may contain only letters, digits and hyphens']
   problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
   return ''
+}
+
+/** Returns `connect.ca_cert_file` and `connect.ca_key_file`. The CA reads the files, because they change while it runs. */
+export function buildCaFiles(reader: TreeReader, problems: ConfigProblems): RuntimeConfig['connect']['caFiles'] {
+  const [certFile, keyFile] = [reader.text('connect.ca_cert_file'), reader.text('connect.ca_key_file')]
+  if (certFile === '' && keyFile === '') return undefined
+  const key = certFile === '' ? 'connect.ca_key_file' : 'connect.ca_cert_file'
+  const refuse = (problem: string) =>
+    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
+  if (certFile === '' || keyFile === '') refuse('"ca_cert_file" and "ca_key_file" must be set together')
+  const suppliesRoot = ([name, value]: [string, unknown]) => /^(root_?cert|private_?key)$/i.test(name) && value !== ''
+  if (Object.entries(reader.get('connect.ca_config') ?? {}).some(suppliesRoot)) {
+    refuse('it cannot be combined with "root_cert" or "private_key" in "connect.ca_config"')
+  }
+  return { certFile, keyFile }
 }
 
 /** Builds the initial CA configuration. Errors are added to `problems`. */

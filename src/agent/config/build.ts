@@ -5,7 +5,7 @@
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'
 import { buildAuditLog, buildBackup } from './build-backup.ts'
-import { buildCaConfig, buildClusterId } from './build-ca.ts'
+import { buildCaConfig, buildCaFiles, buildClusterId } from './build-ca.ts'
 import {
   buildAddresses,
   buildDns,
@@ -111,6 +111,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       enableMeshGatewayWanFederation: reader.bool('connect.enable_mesh_gateway_wan_federation'),
       authority: buildCaConfig(reader, problems),
       clusterId: buildClusterId(reader, problems),
+      caFiles: buildCaFiles(reader, problems),
     },
 
     rejoinAfterLeave: reader.bool('rejoin_after_leave'),

@@ -108,6 +108,11 @@ const JOIN_KEYS: KeyTable = {
         secret: true,
       },
     ),
+    ca_cert_file: used(
+      'string',
+      "In the primary: a PEM file with a CA from your own PKI, which becomes the mesh's root. The server picks up a renewed file without a restart",
+    ),
+    ca_key_file: used('string', 'The PEM file with the private key of `ca_cert_file`'),
     ...known('enable_serverless_plugin:b'),
   }),
 }

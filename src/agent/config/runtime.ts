@@ -275,6 +275,8 @@ export interface RuntimeConfig {
     readonly authority: CAConfiguration
     /** The cluster ID, which determines the trust domain of a new federation. If empty, a random ID is used. */
     readonly clusterId: string
+    /** The files from which the primary takes the mesh's root; undefined if it generates the root. */
+    readonly caFiles: { readonly certFile: string; readonly keyFile: string } | undefined
   }
 
   readonly rejoinAfterLeave: boolean

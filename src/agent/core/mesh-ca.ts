@@ -3,7 +3,7 @@
  * secondary.
  */
 import { CADriver } from '#ca'
-import type { Federation } from '#federation'
+import { connectMeshCa, type Federation, type FederationProblem, memberFacts } from '#federation'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
 import { replicationSecret } from './acls.ts'
@@ -26,12 +26,15 @@ export function createMeshCa(
   const { state, tokens, federation } = parts
   const replicationToken = () => replicationSecret(state, tokens)
   const primary = federation.authority(replicationToken)
-  return new CADriver(
+  const isFederated = config.connect.enableMeshGatewayWanFederation
+  const ca = new CADriver(
     { datacenter, domain },
     {
       configuration: config.connect.authority,
       clusterId: config.connect.clusterId,
-      isFederated: config.connect.enableMeshGatewayWanFederation,
+      isFederated,
+      members: isFederated ? memberFacts(federation.trust) : undefined,
+      rootFiles: config.connect.caFiles,
       state,
       clock: dependencies.clock,
       random: dependencies.random,
@@ -41,4 +44,20 @@ export function createMeshCa(
       },
     },
   )
+  connectMeshCa(federation.trust, ca)
+  return ca
+}
+
+/** Returns a problem while the primary cannot use the files that its root is to come from. */
+export function meshCaProblems(ca: CADriver | undefined): readonly FederationProblem[] {
+  const problem = ca?.rootFilesProblem()
+  if (problem === undefined) return []
+  const effect = ca?.ca.authority ? 'The mesh keeps its current root' : 'The mesh has no root yet'
+  return [
+    {
+      Code: 'MESH_CA_FILES_UNUSABLE',
+      Message: `${effect}: ${problem}`,
+      Hint: 'correct the files "connect.ca_cert_file" and "connect.ca_key_file"; the server reads them again by itself',
+    },
+  ]
 }

@@ -22,7 +22,7 @@ import { openDatacenterState, openStandaloneStore } from './data.ts'
 import { makeEndpoints } from './endpoints.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
 import { Leadership } from './leadership.ts'
-import { createMeshCa } from './mesh-ca.ts'
+import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
 import { type CoreNetwork, startNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 import { ProxyInventory } from './proxy-inventory.ts'
@@ -97,7 +97,7 @@ export async function startServerCore(
       wan: gossip.wan,
       state,
       certificates: () => certificates.list(),
-      serverProblems: (): readonly FederationProblem[] => backups?.problems() ?? [],
+      serverProblems: (): readonly FederationProblem[] => [...(backups?.problems() ?? []), ...meshCaProblems(ca)],
       log: logSink.logger('agent.federation'),
     },
   )

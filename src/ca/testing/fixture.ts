@@ -5,7 +5,8 @@
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
 import { CAConfiguration, createCertificateRequest, type IssuedCert, splitPem, summarizeCertificate } from '#codec'
-import { type CAEffect, type CAStepContext, keyPem, rootsResponse, type Step, type StoredCA } from '../authority.ts'
+import { type CAEffect, type CAStepContext, rootsResponse, type Step, type StoredCA } from '../authority.ts'
+import { keyPem } from '../certificates.ts'
 import { DEFAULT_CONFIGURATION, type KeySpec } from '../configuration.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from '../names.ts'
 import { newPrimaryCA, type PrimaryCA, type PrimaryInput, stepPrimary } from '../primary.ts'
@@ -103,7 +104,7 @@ export class Authorities {
     else if (effect.kind === 'store') this.stored.set(name, effect.record)
     else if (effect.kind === 'make-key') send({ kind: 'key', key: makeKey(effect.key) })
     else if (effect.kind === 'reply') this.#replies.set(effect.requestId, effect.ok ? effect.value : effect.error)
-    else this.#signIntermediate(name, effect.csr)
+    else if (effect.kind === 'sign-intermediate') this.#signIntermediate(name, effect.csr)
   }
 
   #signIntermediate(name: string, csr: string): void {

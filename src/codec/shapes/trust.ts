@@ -17,6 +17,8 @@ export const MeshIssuer = struct('MeshIssuer', {
   NotAfter: time,
   /** Whether the datacenter may start to sign with this issuer, because the proxies of all members trust it. */
   Released: bool,
+  /** When the datacenter first reported that all of its servers sign with a later issuer. */
+  ReplacedAt: time,
 })
 export type MeshIssuer = ReturnType<typeof MeshIssuer.of>
 
@@ -117,6 +119,8 @@ export const FederationTrust = struct('FederationTrust', {
   ServerCAs: list(ServerCA),
   /** Whether service certificates are bound to their datacenter's issuers: "", "preparing" or "enforced". */
   IssuerBinding: string,
+  /** The IDs of the mesh roots that were last removed ahead of time. Secondaries remove them at once too. */
+  DroppedRoots: list(string),
   Rotation: pointer(Rotation),
   ...raftIndex,
 })

@@ -6,7 +6,8 @@
  *
  * Source: docs/protocol/federation.md §9, docs/protocol/rpc.md §10 "ConnectCA".
  */
-import { csrIdentity, issuerPolicyOf, trustDomainOf } from '#ca'
+import { credentialHash } from '#base'
+import { activeMember, caError, csrIdentity, issuerPolicyOf, readServedRoots, trustDomainOf } from '#ca'
 import {
   any,
   CAConfiguration,
@@ -42,7 +43,7 @@ export function readCARoots(tx: ReadTx): IndexedCARoots {
   const stored = tx.caRoots()
   if (!stored) return IndexedCARoots.of(data)
   const { CreateIndex, ModifyIndex } = stored
-  const Roots = (stored.Roots ?? []).map((root) => CARoot.of({ ...root, CreateIndex, ModifyIndex }))
+  const Roots = readServedRoots(tx).map((root) => CARoot.of({ ...root, CreateIndex, ModifyIndex }))
   return IndexedCARoots.of({
     ActiveRootID: Roots.find((root) => root.Active)?.ID ?? '',
     TrustDomain: stored.ClusterID === '' ? '' : trustDomainOf(stored.ClusterID),
@@ -111,7 +112,10 @@ export const sign = callOperation({
   run: (context, { CSR }) => requireCA(context).sign(CSR),
 })
 
-/** Signs a secondary datacenter's intermediate CA. Only the primary can do this. */
+/**
+ * Signs a secondary datacenter's intermediate CA. Only the primary can do this. The intermediate speaks for the
+ * datacenter in the caller's certificate, whatever the request says.
+ */
 export const signIntermediate = callOperation({
   name: 'ConnectCA.SignIntermediate',
   args: CASignRequest,
@@ -120,5 +124,13 @@ export const signIntermediate = callOperation({
   hasExternalEffects: true,
   callers: () => ANY_DATACENTER,
   authorize: (_, permissions) => requireOperatorWrite(permissions),
-  run: (context, { CSR }) => requireCA(context).signIntermediate(CSR),
+  async run(context, { CSR, Token }) {
+    const { callerDatacenter, state } = context
+    const member = activeMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
+    // Whoever holds the federation secret has a token with operator:write, and can forge any server certificate.
+    if (member?.JoinedBy === 'invitation' && !member.CredentialHashes?.includes(credentialHash(Token))) {
+      throw caError('CA_ISSUER_REFUSED', { reason: `the caller has no member credential of "${member.Datacenter}"` })
+    }
+    return requireCA(context).signIntermediate(CSR, callerDatacenter)
+  },
 })

@@ -1,0 +1,59 @@
+/**
+ * Reads and writes a CA's records in the state store.
+ */
+import { CAConfiguration } from '#codec'
+import { hasRootKey, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
+import { type StoredCA, serializeForComparison } from './authority.ts'
+import { STAGING_SECRET } from './staging.ts'
+
+/** The result of textOf() for a datacenter that has no CA yet. */
+export const NOTHING_STORED = ''
+
+export function storedIn(tx: ReadTx): StoredCA | undefined {
+  const roots = tx.caRoots()
+  const authority = tx.caAuthority()
+  if (!roots) return undefined
+  return {
+    clusterId: roots.ClusterID,
+    configuration: roots.Configuration,
+    roots: roots.Roots ?? [],
+    authority: authority?.KeyPEM
+      ? { rootId: authority.RootID, certPem: authority.CertPEM, keyPem: authority.KeyPEM, chain: authority.Chain ?? [] }
+      : undefined,
+    nextSerial: authority?.NextSerial ?? 1,
+    pruneAtMs: authority?.PruneAtMs ?? {},
+    staging: tx.trustSecrets.get(STAGING_SECRET) ?? '',
+  }
+}
+
+/** Returns a text that changes whenever the records change. It contains private keys. */
+export function textOf(stored: StoredCA | undefined): string {
+  return stored === undefined ? NOTHING_STORED : serializeForComparison(stored)
+}
+
+export function putStored(tx: WriteTx, record: StoredCA): void {
+  const { clusterId, configuration, roots, authority, nextSerial, pruneAtMs, staging } = record
+  const signer = StoredSigningCa.of({
+    RootID: authority?.rootId ?? '',
+    CertPEM: authority?.certPem ?? '',
+    KeyPEM: authority?.keyPem ?? '',
+    Chain: authority?.chain ?? [],
+    NextSerial: nextSerial,
+    PruneAtMs: pruneAtMs,
+  })
+  const trusted = StoredRoots.of({
+    ClusterID: clusterId,
+    Configuration: CAConfiguration.of(configuration),
+    Roots: roots,
+  })
+  tx.putCaAuthority(signer)
+  tx.putCaRoots(trusted)
+  if (staging) tx.putTrustSecret(STAGING_SECRET, staging)
+  else tx.deleteTrustSecret(STAGING_SECRET)
+  // The roots from one snapshot may be stored again after a different snapshot was restored. `Origin` is the ID of
+  // the store that the restored data came from. If the active root's private key is missing, clear `Origin`, so
+  // that this store cannot be mistaken for the snapshot's store. A restore clears `Origin` in the same case
+  // (state/restore.ts).
+  const dataSet = tx.dataSet()
+  if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
+}

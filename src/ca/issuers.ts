@@ -1,0 +1,118 @@
+/**
+ * How the primary names the intermediates that it issues, and how it lists them in the trust record. Pure.
+ *
+ * X.509 name constraints cannot restrict the path of a URI, so they cannot bind an intermediate to a datacenter.
+ * Instead, proxies compare a leaf's issuer with the issuers that the record lists for the leaf's datacenter.
+ */
+import { createHash, X509Certificate } from 'node:crypto'
+import { foldCase } from '#base'
+import { type FederationTrust, MeshIssuer, ZERO_TIME } from '#codec'
+import { keyIdOf, timeText } from './certificates.ts'
+import { caError } from './errors.ts'
+import { activeMember, withMember } from './trust-record.ts'
+
+/** Every proxy of the federation receives every issuer, so each member may have only this many. */
+export const MAX_ISSUERS_PER_MEMBER = 8
+/** Each new issuer causes an update of every proxy, so a member gets only this many under one root in a short time. */
+export const MAX_RECENT_ISSUERS = 4
+const RECENT_MS = 600_000
+/** A common name has at most 64 characters (RFC 5280, appendix A.1). The generation and its dot take 11 of them. */
+const MAX_NAME_LENGTH = 53
+const HASH_LENGTH = 16
+
+/** Returns the issuers of a datacenter's active member, oldest first. */
+export function issuersOf(trust: FederationTrust | undefined, datacenter: string): readonly MeshIssuer[] {
+  return activeMember(trust, datacenter)?.Issuers ?? []
+}
+
+/** Returns the record's entry for one of a datacenter's intermediates. */
+export function listedIssuer(
+  trust: FederationTrust | undefined,
+  datacenter: string,
+  certPem: string,
+): MeshIssuer | undefined {
+  return issuersOf(trust, datacenter).find(({ CertPEM }) => CertPEM === certPem)
+}
+
+const keyIds = new WeakMap<MeshIssuer, string>()
+
+/** Returns the key ID by which an issuer's leaves refer to it. */
+export function issuerKeyId(issuer: MeshIssuer): string {
+  const keyId = keyIds.get(issuer) ?? keyIdOf(new X509Certificate(issuer.CertPEM))
+  keyIds.set(issuer, keyId)
+  return keyId
+}
+
+/** Returns an intermediate's subject; empty if it has none. */
+export function subjectOf(certPem: string): string {
+  return new X509Certificate(certPem).subject ?? ''
+}
+
+function generationOf({ Subject }: MeshIssuer): number {
+  return Number(Subject.slice(Subject.lastIndexOf('.') + 1)) || 0
+}
+
+/**
+ * Returns the common name for a datacenter's next intermediate: `<datacenter>.<generation>`.
+ *
+ * The generation is at least the Unix time, so that a restored or promoted primary, whose record may lack the latest
+ * issuers, does not repeat a name.
+ */
+export function nextIssuerName(trust: FederationTrust, datacenter: string, nowMs: number): string {
+  // X.509 compares names without regard to case, and so does the federation.
+  const name = foldCase(datacenter)
+  const earlier = (trust.Members ?? []).flatMap((each) => (foldCase(each.Datacenter) === name && each.Issuers) || [])
+  const generation = Math.max(Math.floor(nowMs / 1000), ...earlier.map((issuer) => generationOf(issuer) + 1))
+  if (name.length <= MAX_NAME_LENGTH) return `${name}.${generation}`
+  // A datacenter's name has no dot, so a shortened name cannot equal the name of another datacenter.
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, HASH_LENGTH)
+  return `${name.slice(0, MAX_NAME_LENGTH - HASH_LENGTH - 1)}.${hash}.${generation}`
+}
+
+function isRecent(issuer: MeshIssuer, rootId: string, nowMs: number): boolean {
+  return issuer.RootID === rootId && Math.abs(nowMs - generationOf(issuer) * 1000) < RECENT_MS
+}
+
+/** @throws CA_TOO_MANY_ISSUERS if proxies track issuers and the datacenter has just had several */
+export function checkIssuerRate(trust: FederationTrust, datacenter: string, rootId: string, nowMs: number): void {
+  const recent = issuersOf(trust, datacenter).filter((issuer) => isRecent(issuer, rootId, nowMs))
+  if (trust.IssuerBinding === '' || recent.length < MAX_RECENT_ISSUERS) return
+  throw caError('CA_TOO_MANY_ISSUERS', { datacenter, limit: MAX_RECENT_ISSUERS, minutes: RECENT_MS / 60_000 })
+}
+
+/** A new intermediate. */
+export interface NewIssuer {
+  readonly datacenter: string
+  readonly certPem: string
+  readonly rootId: string
+  /** The key IDs of the CAs that the datacenter's servers and proxies are known to use. */
+  readonly keyIdsInUse: readonly string[]
+  readonly nowMs: number
+}
+
+/** Adds an intermediate to its datacenter's issuers. A full list loses the issuer that is least likely to be needed. */
+export function withIssuer(trust: FederationTrust, added: NewIssuer): FederationTrust {
+  const { certPem, rootId, keyIdsInUse, nowMs } = added
+  return withMember(trust, added.datacenter, (member) => {
+    const before = (member.Issuers ?? []).filter(({ NotAfter }) => Date.parse(NotAfter) > nowMs)
+    const issuer = MeshIssuer.of({
+      Datacenter: member.Datacenter,
+      Subject: subjectOf(certPem),
+      CertPEM: certPem,
+      RootID: rootId,
+      NotAfter: timeText(new X509Certificate(certPem).validToDate.getTime()),
+      Released: trust.IssuerBinding !== 'enforced' || before.length === 0,
+    })
+    if (before.length < MAX_ISSUERS_PER_MEMBER) return { ...member, Issuers: [...before, issuer] }
+    // Recent issuers stay, whatever the member reports, because checkIssuerRate() counts them.
+    const older = before.filter((each) => !isRecent(each, rootId, nowMs))
+    const unused = older.filter((each) => !keyIdsInUse.includes(issuerKeyId(each)))
+    const dropped = unused.find(({ ReplacedAt }) => ReplacedAt !== ZERO_TIME) ?? unused[0] ?? older[0] ?? before[0]
+    return { ...member, Issuers: [...before.filter((each) => each !== dropped), issuer] }
+  })
+}
+
+/** Starts to bind service certificates to their datacenter's issuers, unless that has begun already. */
+export function withIssuerBinding(trust: FederationTrust): FederationTrust {
+  return trust.IssuerBinding === '' ? { ...trust, IssuerBinding: 'preparing' } : trust
+}

@@ -1,0 +1,167 @@
+/**
+ * The intermediates that the primary issues: those of the secondaries, and its own. Pure.
+ *
+ * Once the trust record binds service certificates to issuers, the primary signs leaves with an intermediate like every
+ * other datacenter. Its root would not do as an issuer, because the root also vouches for all secondaries.
+ */
+import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { foldCase } from '#base'
+import { type CertificateRequest, type FederationTrust, parseCertificateRequest, signerFrom } from '#codec'
+import {
+  allocateSerialNumber,
+  type CACore,
+  type CAEffect,
+  type CAStepContext,
+  replyOk,
+  type SigningAuthority,
+  type Step,
+  storeEffect,
+} from './authority.ts'
+import { makeIntermediate } from './certificates.ts'
+import { caError } from './errors.ts'
+import { checkIssuerRate, listedIssuer, nextIssuerName, subjectOf, withIssuer } from './issuers.ts'
+import { formatSpiffeId, parseSpiffeId } from './names.ts'
+import { signsWithRoot } from './primary-roots.ts'
+import { lastResortAtMs, type StagedSigner } from './staging.ts'
+import { activeMember, isFormerMember } from './trust-record.ts'
+
+/** Returns the trust record if this datacenter may change it. */
+export function ownTrust({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
+  return trust && foldCase(trust.Primary) === foldCase(datacenter) ? trust : undefined
+}
+
+function checkedRequest(csr: string, { trustDomain }: SigningAuthority): CertificateRequest {
+  const request = parseCertificateRequest(csr)
+  const { uris, dnsNames, ipAddresses, otherNames } = request
+  const uri = uris[0] ?? ''
+  if (uris.length !== 1 || dnsNames.length + ipAddresses.length + otherNames > 0) {
+    throw caError('CA_CSR_NAMES', { reason: `it requests ${uris.length} URIs and other names` })
+  }
+  const id = parseSpiffeId(uri)
+  if (id.trustDomain !== trustDomain) throw caError('CA_CSR_TRUST_DOMAIN', { asked: id.trustDomain, ours: trustDomain })
+  if (id.kind !== 'authority' || !request.authority || formatSpiffeId(id) !== uri) {
+    throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a CA certificate for the trust domain' })
+  }
+  return request
+}
+
+/**
+ * Returns the key in its ordinary encoding. Every proxy loads every issuer, and Envoy does not support all encodings
+ * that a hostile datacenter could choose, such as explicit curve parameters.
+ */
+function reencoded(key: KeyObject): KeyObject {
+  // JWK has no name for P-224.
+  if (key.asymmetricKeyDetails?.namedCurve === 'secp224r1') return key
+  return createPublicKey({ key: key.export({ format: 'jwk' }), format: 'jwk' })
+}
+
+/** Issues an intermediate that is named after an active member, and returns the effect that records it. */
+function issueNamed<S extends CACore>(
+  before: S,
+  root: SigningAuthority,
+  member: { readonly datacenter: string; readonly publicKey: KeyObject; readonly trust: FederationTrust },
+  { nowMs, members }: CAStepContext,
+): { readonly state: S; readonly certPem: string; readonly stored: readonly CAEffect[]; readonly recorded: CAEffect } {
+  const { datacenter, publicKey, trust } = member
+  const { state, serial, stored } = allocateSerialNumber(before)
+  const request = { publicKey: reencoded(publicKey), uris: [`spiffe://${root.trustDomain}`] }
+  const ttlMs = state.configuration.settings.intermediateTtlMs
+  const certPem = makeIntermediate(request, root.signer, serial, nowMs, ttlMs, nextIssuerName(trust, datacenter, nowMs))
+  const keyIdsInUse = members?.keyIdsInUse(datacenter) ?? []
+  const { Members } = withIssuer(trust, { datacenter, certPem, rootId: root.rootId, keyIdsInUse, nowMs })
+  return { state, certPem, stored, recorded: { kind: 'store-trust', change: (current) => ({ ...current, Members }) } }
+}
+
+/**
+ * Signs a secondary's intermediate. It is unnamed only if there is no record to list it in and proxies check no issuers.
+ *
+ * @throws CA_NOT_READY, CA_ISSUER_REFUSED, CA_TOO_MANY_ISSUERS, and the errors of an unusable CSR
+ */
+export function signIntermediate<S extends CACore>(
+  state: S,
+  call: { readonly requestId: number; readonly csr: string; readonly datacenter?: string | undefined },
+  context: CAStepContext,
+): Step<S> {
+  const { requestId, datacenter } = call
+  const { authority } = state
+  if (!authority) throw caError('CA_NOT_READY', {})
+  const refusal = (reason: string) => caError('CA_ISSUER_REFUSED', { reason })
+  if (!signsWithRoot(state)) throw refusal("the promoted primary's root is not trusted by all datacenters yet")
+  const request = checkedRequest(call.csr, authority)
+  const own = ownTrust(state, context)
+  // Nobody gets an intermediate in the primary's name, because the primary creates its own.
+  const isSecondary = datacenter !== undefined && foldCase(datacenter) !== foldCase(state.datacenter)
+  if (isSecondary && isFormerMember(context.trust, datacenter)) {
+    throw refusal(`"${datacenter}" is no longer a member of the federation`)
+  }
+  const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
+  if (isSecondary && trust && activeMember(trust, datacenter)) {
+    checkIssuerRate(trust, datacenter, authority.rootId, context.nowMs)
+    const issued = issueNamed(state, authority, { datacenter, publicKey: request.publicKey, trust }, context)
+    return { state: issued.state, effects: [...issued.stored, issued.recorded, replyOk(requestId, issued.certPem)] }
+  }
+  if (context.trust?.IssuerBinding) throw refusal('the caller has no server certificate of a secondary datacenter')
+  const { state: next, serial, stored } = allocateSerialNumber(state)
+  const ttlMs = state.configuration.settings.intermediateTtlMs
+  const pem = makeIntermediate(request, authority.signer, serial, context.nowMs, ttlMs)
+  return { state: next, effects: [...stored, replyOk(requestId, pem)] }
+}
+
+/** Returns when an intermediate is halfway through its lifetime; never, if its root allows no later expiry. */
+function renewAtMs({ signer }: StagedSigner, root: SigningAuthority): number {
+  if (signer.notAfterMs >= root.signer.notAfterMs) return Number.POSITIVE_INFINITY
+  return (new X509Certificate(signer.certPem).validFromDate.getTime() + signer.notAfterMs) / 2
+}
+
+/** Whether one of the primary's own intermediates is listed, is under the active root, and needs no renewal. */
+function isCurrent(state: CACore, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
+  if (!issuer || !state.authority || issuer.rootId !== state.authority.rootId) return false
+  return (
+    listedIssuer(trust, state.datacenter, issuer.signer.certPem) !== undefined &&
+    nowMs < renewAtMs(issuer, state.authority)
+  )
+}
+
+function needsOwnIssuer(state: CACore, context: CAStepContext): boolean {
+  const trust = ownTrust(state, context)
+  if (!trust?.IssuerBinding || !activeMember(trust, state.datacenter) || !signsWithRoot(state)) return false
+  const { issuer, nextIssuer } = state.staging
+  const isRootValid = (state.authority?.signer.notAfterMs ?? 0) > context.nowMs
+  return isRootValid && !isCurrent(state, nextIssuer ?? issuer, context)
+}
+
+/** Issues the primary's next intermediate for a newly generated key. */
+export function stageOwnIssuer<S extends CACore>(state: S, key: KeyObject, context: CAStepContext): Step<S> {
+  const { authority, datacenter } = state
+  const { trust } = context
+  if (!authority || !trust || !needsOwnIssuer(state, context)) return { state, effects: [] }
+  const issued = issueNamed(state, authority, { datacenter, publicKey: createPublicKey(key), trust }, context)
+  const nextIssuer = { signer: signerFrom(issued.certPem, key, 'intermediate'), rootId: authority.rootId }
+  const next = { ...issued.state, staging: { ...state.staging, nextIssuer } }
+  return { state: next, effects: [storeEffect(next), issued.recorded] }
+}
+
+/** Starts to sign with the primary's next intermediate when it is released, or asks for the key of a new one. */
+export function reconcileOwnIssuer<S extends CACore>(
+  state: S,
+  context: CAStepContext,
+): Step<S> | 'needs key' | undefined {
+  if (needsOwnIssuer(state, context)) return 'needs key'
+  const { issuer, nextIssuer } = state.staging
+  if (!nextIssuer || !signsWithRoot(state)) return undefined
+  const entryOf = ({ signer }: StagedSigner) => listedIssuer(context.trust, state.datacenter, signer.certPem)
+  const canWait =
+    issuer && entryOf(issuer) && context.nowMs < lastResortAtMs(issuer, state.configuration.settings.leafTtlMs)
+  if (canWait && !entryOf(nextIssuer)?.Released) return undefined
+  const next = { ...state, staging: { ...state.staging, issuer: nextIssuer, nextIssuer: undefined } }
+  const text = `leaf certificates are now signed by intermediate "${subjectOf(nextIssuer.signer.certPem)}"`
+  return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }] }
+}
+
+/** Returns the wall-clock times at which the primary's own intermediate needs attention. */
+export function ownIssuerWakeAtMs({ authority, staging: { issuer }, configuration }: CACore): readonly number[] {
+  if (!authority || !issuer) return []
+  return [renewAtMs(issuer, authority), lastResortAtMs(issuer, configuration.settings.leafTtlMs)].filter(
+    Number.isFinite,
+  )
+}

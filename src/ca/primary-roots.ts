@@ -1,0 +1,177 @@
+/**
+ * The primary's list of roots: how a new root becomes the active one, and when old roots are pruned. Pure.
+ *
+ * Source: docs/protocol/federation.md §9.
+ */
+import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { type CARoot, meshKeyIdentifier, type Signer, signerFrom, summarizeCertificate } from '#codec'
+import {
+  allocateSerialNumber,
+  type CACore,
+  type CAEffect,
+  type CAStepContext,
+  markRotatedOut,
+  type SigningAuthority,
+  type Step,
+  storeEffect,
+} from './authority.ts'
+import {
+  authorityKeyIdOf,
+  caRootRecord,
+  crossSign,
+  isIssuedBy,
+  keyIdOf,
+  makeRoot,
+  notAfterMs,
+  timeText,
+} from './certificates.ts'
+import { trustDomainOf } from './names.ts'
+
+/** The number of random bytes in a root's common name. */
+const NAME_ID_BYTES = 5
+
+/**
+ * Returns all roots except `exceptId`, without duplicates. Earlier Hanse versions stored a second record for a root
+ * when the CA rotated back to that root.
+ */
+export function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
+  return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
+}
+
+/** Whether the CA has the active root's private key. */
+export function signsWithRoot({ authority, roots }: CACore): boolean {
+  return authority !== undefined && isRootCertificate(authority.signer.certPem, authority.rootId, roots)
+}
+
+/**
+ * Whether a CA's signing certificate is the root itself rather than an intermediate. Only a primary datacenter has
+ * the root's key.
+ */
+export function isRootCertificate(certPem: string, rootId: string, roots: readonly CARoot[]): boolean {
+  const root = roots.find(({ ID }) => ID === rootId)
+  if (root === undefined || certPem === '') return false
+  const [one, other] = [root.RootCert, certPem].map((pem) => new X509Certificate(pem).fingerprint256)
+  return one === other
+}
+
+/** Identifies a certificate's key, whichever key identifier the certificate itself has. */
+export function keyHashOf(certPem: string): string {
+  return meshKeyIdentifier(new X509Certificate(certPem).publicKey).toString('hex')
+}
+
+/** Creates a self-signed root for a key. The returned state must be stored, because it has used a serial number. */
+export function generatedRoot<S extends CACore>(
+  before: S,
+  key: KeyObject,
+  { nowMs, random }: CAStepContext,
+): { readonly state: S; readonly signer: Signer } {
+  const { state, serial } = allocateSerialNumber(before)
+  const nameId = random
+    .bytes(NAME_ID_BYTES)
+    .reduce((id, byte) => id * 256 + byte, 0)
+    .toString(36)
+  const { clusterId, configuration } = state
+  const ttlMs = configuration.settings.rootTtlMs
+  const pem = makeRoot({ clusterId, nameId, serial, publicKey: createPublicKey(key), privateKey: key, nowMs, ttlMs })
+  return { state, signer: signerFrom(pem, key, 'root') }
+}
+
+/**
+ * Makes a root the active one.
+ *
+ * @param options.leafTtlMs - the longest lifetime of the leaves under the old root
+ */
+export function installRoot<S extends CACore>(
+  before: S,
+  signer: Signer,
+  { crossSigns, leafTtlMs }: { readonly crossSigns: boolean; readonly leafTtlMs: number },
+  { nowMs, trust }: CAStepContext,
+): Step<S> {
+  const { state, serial } = allocateSerialNumber(before)
+  const { clusterId, authority: old } = state
+  const hadRoot = signsWithRoot(state)
+  const crossed = old && hadRoot && crossSigns ? crossSigned(signer.certPem, old, serial, nowMs) : []
+  const row = caRootRecord(signer.certPem, clusterId, crossed)
+  const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
+  // Prune the old root no later than its expiry. If the new root is a renewal of the old root, a proxy that trusts both
+  // could pick the expired root and reject the chain.
+  const oldExpiresMs = old && hadRoot ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
+  const retired = old && { [old.rootId]: Math.min(nowMs + 2 * leafTtlMs, oldExpiresMs) }
+  const { [row.ID]: _, ...pruneAtMs } = { ...state.pruneAtMs, ...retired }
+  const roots = [...otherRoots(state.roots, row.ID).map((each) => markRotatedOut(each, timeText(nowMs))), row]
+  // A promoted primary keeps signing with the intermediate that proxies know, until they also know its next one.
+  const kept = old && !hadRoot ? { signer: old.signer, rootId: old.rootId } : state.staging.issuer
+  const staging = { rotation: state.staging.rotation, issuer: trust?.IssuerBinding ? kept : undefined }
+  const next = { ...state, authority, roots, pruneAtMs, staging }
+  const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
+  return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }] }
+}
+
+/**
+ * Returns the cross-signed certificates that link a new root to earlier roots. A certificate that was signed by the new
+ * root's own key is omitted, because it would only form a loop in the chain. Such certificates occur after a renewal
+ * with the same key, or after a rotation back to an earlier root.
+ */
+function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
+  const root = new X509Certificate(rootPem)
+  return [crossSign(rootPem, old.signer, serial, nowMs), ...old.chain].filter((pem) => {
+    const certificate = new X509Certificate(pem)
+    return summarizeCertificate(certificate).notAfterMs > nowMs && !isIssuedBy(certificate, root)
+  })
+}
+
+/** Whether a cross-signed certificate is still useful: it has not expired, and its issuer is still trusted. */
+function isStillUseful(pem: string, trustedKeyIds: readonly string[], nowMs: number): boolean {
+  const certificate = new X509Certificate(pem)
+  return summarizeCertificate(certificate).notAfterMs > nowMs && trustedKeyIds.includes(authorityKeyIdOf(certificate))
+}
+
+/** Returns the roots that have been rotated out, oldest first. */
+export function retiredRoots({ roots, staging }: CACore): readonly CARoot[] {
+  return roots.filter(({ ID, Active }) => !Active && ID !== staging.nextRoot?.rootId)
+}
+
+/** Removes retired roots, and the cross-signed certificates that are no longer useful. */
+export function withoutRoots<S extends CACore>(state: S, gone: readonly CARoot[], nowMs: number): S {
+  const { authority } = state
+  const kept = state.roots.filter((row) => !gone.includes(row))
+  const keyIds = kept.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
+  const chain = (authority?.chain ?? []).filter((pem) => isStillUseful(pem, keyIds, nowMs))
+  const intermediates = chain.length === 0 ? null : chain
+  const roots = kept.map((row) => (row.Active ? { ...row, IntermediateCerts: intermediates } : row))
+  const isKept = (id: string | undefined) => roots.some(({ ID }) => ID === id)
+  const pruneAtMs = Object.fromEntries(Object.entries(state.pruneAtMs).filter(([id]) => isKept(id)))
+  const staging = isKept(state.staging.issuer?.rootId) ? state.staging : { ...state.staging, issuer: undefined }
+  return { ...state, roots, pruneAtMs, staging, authority: authority && { ...authority, chain } }
+}
+
+/**
+ * Whether a root must stay beyond its time. A datacenter that is away, or that waits for one that is, still signs
+ * under the old root.
+ */
+function isStillNeeded(state: CACore, { ID, RootCert }: CARoot, { nowMs, trust, members }: CAStepContext): boolean {
+  if (!(trust?.IssuerBinding || trust?.Promotion) || notAfterMs(RootCert) <= nowMs) return false
+  // A promoted primary has no time for the roots that the former primary rotated out.
+  return state.pruneAtMs[ID] === undefined || state.staging.issuer?.rootId === ID || members?.useOf(ID) === 'yes'
+}
+
+/** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
+export function pruneRoots<S extends CACore>(state: S, context: CAStepContext): Step<S> | undefined {
+  const { nowMs } = context
+  if (!state.authority || !pruneWakeAtMs(state).some((at) => at <= nowMs)) return undefined
+  const due = retiredRoots(state).filter(({ ID }) => (state.pruneAtMs[ID] ?? 0) <= nowMs)
+  const needed = due.filter((row) => isStillNeeded(state, row, context))
+  const gone = due.filter((row) => !needed.includes(row))
+  const laterMs = nowMs + state.configuration.settings.leafTtlMs
+  const postponed = needed.map(({ ID, RootCert }) => [ID, Math.min(laterMs, notAfterMs(RootCert))] as const)
+  const pruneAtMs = { ...state.pruneAtMs, ...Object.fromEntries(postponed) }
+  const next = withoutRoots({ ...state, pruneAtMs }, gone, nowMs)
+  const logs = gone.map(({ ID }): CAEffect => ({ kind: 'log', level: 'info', text: `root certificate ${ID} pruned` }))
+  return { state: next, effects: [storeEffect(next), ...logs] }
+}
+
+/** Returns the wall-clock times at which there is something to prune. */
+export function pruneWakeAtMs(state: CACore): readonly number[] {
+  const pruned = retiredRoots(state).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
+  return [...pruned, ...(state.authority?.chain ?? []).map(notAfterMs)]
+}

@@ -1,0 +1,96 @@
+/**
+ * Watches the files in which the operator supplies the mesh's root: `connect.ca_cert_file` and `connect.ca_key_file`.
+ *
+ * The files are polled by path, because Kubernetes updates a mounted Secret by swapping a symbolic link, which a watch
+ * on the file does not notice.
+ */
+import { readFile, stat } from 'node:fs/promises'
+import { type Clock, codeOf, HanseError, type Timer } from '#base'
+import { certificatesFromPem, privateKeyFromPem, type Signer, signerFrom } from '#codec'
+import { caError } from './errors.ts'
+
+const POLL_INTERVAL_MS = 1_000
+const MAX_FILE_BYTES = 1_048_576
+
+export interface RootFilePaths {
+  readonly certFile: string
+  readonly keyFile: string
+}
+
+/** The CA in the files, or the reason why they hold none. */
+export type RootFilesContent =
+  | { readonly signer: Signer; readonly problem?: undefined }
+  | { readonly signer?: undefined; readonly problem: string }
+
+/** @throws CA_BAD_FILE */
+async function readText(path: string): Promise<string> {
+  const unusable = (reason: string) => caError('CA_BAD_FILE', { path, reason })
+  const failed = (error: unknown): never => {
+    throw unusable(codeOf(error) === 'ENOENT' ? 'it does not exist' : (codeOf(error) ?? 'it is unreadable'))
+  }
+  const file = await stat(path).catch(failed)
+  if (!file.isFile()) throw unusable('it is not a regular file')
+  if (file.size > MAX_FILE_BYTES) throw unusable(`it is larger than ${MAX_FILE_BYTES} bytes`)
+  return readFile(path, 'utf8').catch(failed)
+}
+
+/** Only the first certificate counts. The company's own CAs, which may follow it, must not become trust anchors. */
+function signerIn(certText: string, keyText: string, { certFile, keyFile }: RootFilePaths): Signer {
+  const [certificate] = certificatesFromPem(certText, certFile)
+  const key = privateKeyFromPem(keyText, keyFile)
+  if (!certificate?.checkPrivateKey(key)) {
+    throw caError('CA_BAD_FILE', {
+      path: keyFile,
+      reason: `it is not the key of the first certificate in "${certFile}"`,
+    })
+  }
+  return signerFrom(certificate, key, certFile)
+}
+
+export class RootFiles {
+  readonly paths: RootFilePaths
+  readonly #clock: Clock
+  #content: RootFilesContent = { problem: 'the files have not been read yet' }
+  #text: string | undefined
+  #timer: Timer | undefined
+  #stopped = false
+
+  constructor(paths: RootFilePaths, clock: Clock) {
+    this.paths = paths
+    this.#clock = clock
+  }
+
+  get content(): RootFilesContent {
+    return this.#content
+  }
+
+  /** Resolves once the files have been read. @param onChange - called whenever their content has changed */
+  async start(onChange: () => void): Promise<void> {
+    const poll = async () => {
+      const before = this.#content
+      this.#content = await this.#read()
+      if (this.#stopped) return
+      if (this.#content.signer !== before.signer || this.#content.problem !== before.problem) onChange()
+      this.#timer = this.#clock.after(POLL_INTERVAL_MS, () => void poll())
+    }
+    await poll()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#timer?.cancel()
+  }
+
+  async #read(): Promise<RootFilesContent> {
+    const before = this.#text
+    this.#text = undefined
+    try {
+      const [certText, keyText] = [await readText(this.paths.certFile), await readText(this.paths.keyFile)]
+      this.#text = `${certText}\0${keyText}`
+      return this.#text === before ? this.#content : { signer: signerIn(certText, keyText, this.paths) }
+    } catch (error) {
+      // Only our own errors are known not to quote the key.
+      return { problem: error instanceof HanseError ? error.message : 'the certificate cannot be parsed' }
+    }
+  }
+}

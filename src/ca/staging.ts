@@ -1,0 +1,140 @@
+/**
+ * The part of a CA's state that earlier releases do not have: certificates that wait until all proxies trust them, and
+ * the intermediate with which the primary signs.
+ *
+ * It is stored as a trust secret, because an earlier release rewrites the CA's own records without the fields that it
+ * does not know. Those records keep their meaning, so such a server signs with the root, or with the intermediate in
+ * use, and is consistent with the roots that it serves.
+ */
+import { X509Certificate } from 'node:crypto'
+import { type CARoot, type Signer, signerFromPem } from '#codec'
+import type { ReadTx } from '#state'
+import { colonHex, keyIdOf, keyPem } from './certificates.ts'
+
+/** The name of the trust secret. */
+export const STAGING_SECRET = 'mesh-ca'
+
+/** A CA certificate with its key, and the root that it belongs to. */
+export interface StagedSigner {
+  readonly signer: Signer
+  readonly rootId: string
+}
+
+/** The progress of `hanse federation rotate mesh-root`. */
+export interface RootRotation {
+  readonly id: string
+  readonly compromised: boolean
+  /** Whether the new root may sign, once it is trusted. */
+  readonly isReleased: boolean
+  /** The hashes of the public keys of all roots that existed when the rotation began. */
+  readonly oldKeys: readonly string[]
+}
+
+export interface Staging {
+  /** The intermediate that signs leaves in a datacenter that also holds a root's key. */
+  readonly issuer?: StagedSigner | undefined
+  /** An intermediate that waits until the primary releases it. */
+  readonly nextIssuer?: StagedSigner | undefined
+  /** A root that is published, and waits until all proxies trust it. */
+  readonly nextRoot?: (StagedSigner & { readonly stagedAtMs: number }) | undefined
+  readonly rotation?: RootRotation | undefined
+}
+
+interface StoredSigner {
+  readonly certPem: string
+  readonly keyPem: string
+  readonly rootId: string
+}
+
+interface StoredStaging {
+  readonly issuer?: StoredSigner | undefined
+  readonly nextIssuer?: StoredSigner | undefined
+  readonly nextRoot?: (StoredSigner & { readonly stagedAtMs: number }) | undefined
+  readonly rotation?: RootRotation | undefined
+}
+
+function stored<S extends StagedSigner>({ signer, ...rest }: S) {
+  return { ...rest, certPem: signer.certPem, keyPem: keyPem(signer.key) }
+}
+
+function loaded<S extends StoredSigner>({ certPem, keyPem, ...rest }: S) {
+  return { ...rest, signer: signerFromPem(certPem, keyPem, 'CA') }
+}
+
+/** Returns the text to store, which contains private keys. Empty if there is nothing to store. */
+export function stagingText({ issuer, nextIssuer, nextRoot, rotation }: Staging): string {
+  const record: StoredStaging = {
+    issuer: issuer && stored(issuer),
+    nextIssuer: nextIssuer && stored(nextIssuer),
+    nextRoot: nextRoot && stored(nextRoot),
+    rotation,
+  }
+  return Object.values(record).some(Boolean) ? JSON.stringify(record) : ''
+}
+
+/** Parses the stored text. Throws if it is damaged; the error may quote a private key, so it must not be shown. */
+export function parseStaging(text: string): Staging {
+  const { issuer, nextIssuer, nextRoot, rotation }: StoredStaging = text === '' ? {} : JSON.parse(text)
+  return {
+    issuer: issuer && loaded(issuer),
+    nextIssuer: nextIssuer && loaded(nextIssuer),
+    nextRoot: nextRoot && loaded(nextRoot),
+    rotation,
+  }
+}
+
+/** The CA certificate that signs a datacenter's leaves. */
+export interface SigningCertificate {
+  readonly certPem: string
+  readonly keyId: string
+  readonly rootId: string
+  readonly isRoot: boolean
+}
+
+function storedIssuer(tx: ReadTx, roots: readonly CARoot[]): StoredSigner | undefined {
+  try {
+    const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGING_SECRET) ?? '{}')
+    return roots.some(({ ID }) => ID === issuer?.rootId) ? issuer : undefined
+  } catch {
+    // The CA reports a damaged record when it loads the record.
+    return undefined
+  }
+}
+
+/** Returns the certificate that signs this datacenter's leaves, without watching the serial numbers. */
+export function readSigningCertificate(tx: ReadTx): SigningCertificate | undefined {
+  const roots = tx.caRoots()?.Roots ?? []
+  const issuer = storedIssuer(tx, roots)
+  if (issuer) {
+    const { certPem, rootId } = issuer
+    return { certPem, keyId: keyIdOf(new X509Certificate(certPem)), rootId, isRoot: false }
+  }
+  const active = roots.find(({ Active }) => Active)
+  if (!active) return undefined
+  const isSigning = (pem: string) => keyIdOf(new X509Certificate(pem)) === active.SigningKeyID
+  const certPem = [active.RootCert, ...(active.IntermediateCerts ?? [])].find(isSigning) ?? active.RootCert
+  return { certPem, keyId: active.SigningKeyID, rootId: active.ID, isRoot: certPem === active.RootCert }
+}
+
+/** Returns the roots as clients see them: the active root's `SigningKeyID` names the CA that signs leaves here. */
+export function readServedRoots(tx: ReadTx): readonly CARoot[] {
+  const roots = tx.caRoots()?.Roots ?? []
+  const issuer = storedIssuer(tx, roots)
+  if (!issuer) return roots
+  const SigningKeyID = keyIdOf(new X509Certificate(issuer.certPem))
+  return roots.map((row) => (row.Active ? { ...row, SigningKeyID } : row))
+}
+
+/** Returns the key ID of a signer, as leaves and reports name it. */
+export function signerKeyId({ signer }: StagedSigner): string {
+  return colonHex(signer.keyId)
+}
+
+/**
+ * Returns the time from which a CA certificate is too close to its expiry to wait for a datacenter that is away. Its
+ * successor then signs, whether or not all proxies trust it.
+ */
+export function lastResortAtMs({ signer }: StagedSigner, leafTtlMs: number): number {
+  const lifetimeMs = signer.notAfterMs - new X509Certificate(signer.certPem).validFromDate.getTime()
+  return signer.notAfterMs - Math.min(leafTtlMs, lifetimeMs / 10)
+}

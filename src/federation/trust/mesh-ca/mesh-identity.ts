@@ -1,0 +1,70 @@
+/**
+ * Connects the mesh CA to federation trust: the CA learns what the members report, each server reports what it signs
+ * with, and the primary's leader advances the issuers in the trust record.
+ */
+import { type CADriver, type MemberFacts, readSigningCertificate, subjectOf } from '#ca'
+import type { FederationTrust, ServerTrustReport } from '#codec'
+import type { ReadTx } from '#state'
+import { watchState } from '../reconcile.ts'
+import { withRegistered } from '../registration.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { withIssuersAdvanced } from './issuer-binding.ts'
+import { meshRootRotation } from './root-rotation.ts'
+import { keyIdsInUse, trustsRoot, useOfRoot, waitingForReporting } from './usage.ts'
+
+/** Returns the CA's view of the members. */
+export function memberFacts(core: TrustCore): MemberFacts {
+  const { state, random, clock } = core.dependencies
+  return {
+    trustOf(rootId) {
+      if (core.record()?.Primary !== core.datacenter) return 'some'
+      if (waitingForReporting(core.view, trustsRoot(rootId)).length > 0) return 'some'
+      return core.unsupportedMembers().length > 0 ? 'reporting' : 'all'
+    },
+    useOf: (rootId) => useOfRoot(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
+    keyIdsInUse: (datacenter) => keyIdsInUse(core.reportOf(datacenter)),
+    registered: (trust, datacenter) => withRegistered(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
+  }
+}
+
+function signingReport(tx: ReadTx): Partial<ServerTrustReport> {
+  const signing = readSigningCertificate(tx)
+  if (!signing) return {}
+  const SigningSubject = signing.isRoot ? '' : subjectOf(signing.certPem)
+  return { SigningSubject, SigningKeyID: signing.keyId, SigningRootID: signing.rootId }
+}
+
+async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
+  const { state, clock } = core.dependencies
+  const advanced = (tx: ReadTx): FederationTrust | undefined => {
+    const trust = tx.federationTrust()
+    const rootIds = (tx.caRoots()?.Roots ?? []).map(({ ID }) => ID)
+    if (trust?.Primary !== core.datacenter || rootIds.length === 0) return undefined
+    const view = { serversOf: core.view.serversOf, trust, reportOf: (name: string) => tx.memberReports.get(name) }
+    const { leafTtlMs } = ca.ca.configuration.settings
+    const next = withIssuersAdvanced(view, { rootIds, leafTtlMs, nowMs: clock.wallMs() })
+    return next === trust ? undefined : next
+  }
+  if (state.read(advanced).value === undefined) return
+  await state.write((tx) => {
+    const next = advanced(tx)
+    if (next) tx.updateFederationTrust(() => next)
+  })
+}
+
+/** Registers the CA's tasks, its part of the report, and the rotation of the mesh's root. */
+export function connectMeshCa(core: TrustCore, ca: CADriver): void {
+  const { state } = core.dependencies
+  core.contribute(() => state.read(signingReport).value)
+  core.addTask('server', (signal) => {
+    const stop = watchState(
+      state,
+      (tx) => tx.caRoots(),
+      () => core.reportChanged(),
+    )
+    signal.addEventListener('abort', stop, { once: true })
+  })
+  core.addReconciler('leader', 'reconcile the mesh CA', async () => ca.reconcile())
+  core.addReconciler('primary', 'advance the issuers of the mesh', () => advanceIssuers(core, ca))
+  core.rotations.register('mesh-root', meshRootRotation(core, ca))
+}

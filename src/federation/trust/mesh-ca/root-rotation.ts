@@ -1,0 +1,77 @@
+/**
+ * The rotation of the mesh's root, and with it of every intermediate and leaf. The CA does the work
+ * (ca/primary-staging.ts); the steps here let it proceed, and tell from the members' reports when it is done.
+ */
+import { activeMembers, type CADriver, withIssuerBinding } from '#ca'
+import type { RotationWait } from '#codec'
+import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { type ServerCheck, waitingFor } from '../waits.ts'
+import { onceComplete, trustsRoot, usesOnly, waitingForReporting, withLagging } from './usage.ts'
+
+const BLOCKERS = {
+  starting: 'the CA has not created the new root yet',
+  'needs files':
+    'the files "connect.ca_cert_file" and "connect.ca_key_file" do not hold a usable CA with a new key yet',
+  'needs room':
+    'too many old roots may still be in use: wait until one expires, or evict the datacenters that are gone',
+}
+
+export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation {
+  const own = (Reason: string): readonly RotationWait[] => [{ Datacenter: core.datacenter, Reason }]
+  // Members that never report rely on the cross-signed root, which a compromised root must not issue.
+  const waits = ({ compromised }: RotationRun, check: ServerCheck) =>
+    (compromised ? waitingFor : waitingForReporting)(core.view, check)
+
+  async function advance(
+    step: 'distribute' | 'activate' | 'retire',
+    run: RotationRun,
+  ): Promise<readonly RotationWait[]> {
+    if (core.requireRecord().IssuerBinding === '') await core.update(withIssuerBinding)
+    const progress = await ca.rotate({ step, id: run.id, compromised: run.compromised })
+    if (!('rootId' in progress)) return own(BLOCKERS[progress.kind])
+    if (progress.kind === 'staged') {
+      const distrusting = waits(run, trustsRoot(progress.rootId))
+      if (step === 'distribute' || distrusting.length > 0) return distrusting
+      return own('the new root is not active yet, so that datacenters that do not report can fetch it')
+    }
+    if (step === 'distribute') return []
+    if (step === 'activate') return waits(run, usesOnly(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
+    return run.compromised ? waits(run, hasDropped(core.requireRecord().DroppedRoots ?? [])) : []
+  }
+
+  return {
+    outlook: ({ compromised }) => ({
+      preventedBy: compromised ? core.unsupportedMembers() : [],
+      revokes: compromised ? ["the mesh's old roots, and every intermediate and leaf certificate under them"] : [],
+      remaining: remainingSteps(core, ca, compromised),
+    }),
+    distribute: (run) => advance('distribute', run),
+    activate: (run) => advance('activate', run),
+    retire: (run) => advance('retire', run),
+  }
+}
+
+function hasDropped(rootIds: readonly string[]): ServerCheck {
+  return onceComplete((server) => {
+    const { TrustedRoots, Lagging } = server.Proxies
+    const isDone = !Lagging?.length && !TrustedRoots?.some((id) => rootIds.includes(id))
+    return isDone ? undefined : withLagging('or one of its proxies still trusts an old root', server)
+  })
+}
+
+function remainingSteps(core: TrustCore, ca: CADriver, compromised: boolean): readonly string[] {
+  const steps: string[] = []
+  if (ca.hasRootFiles) {
+    steps.push(
+      'The mesh CA comes from files: the rotation completes only after you replace them with a CA that has a new key.',
+    )
+  }
+  if (!compromised) return [...steps, 'The old mesh root stays trusted for twice LeafCertTTL.']
+  if (ca.hasRootFiles) steps.push('Revoke the old mesh CA in your PKI.')
+  const gone = activeMembers(core.record()).filter(({ Lost, Absent }) => Lost || Absent)
+  return [
+    ...steps,
+    ...gone.map(({ Datacenter }) => `The services of "${Datacenter}" are rejected until its servers return.`),
+  ]
+}
