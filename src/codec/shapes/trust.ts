@@ -54,6 +54,8 @@ export const FederationMember = struct('FederationMember', {
   HeldSecret: bool,
   /** The SHA-256 hashes, in hex, of the valid member credentials. There are two during a rotation. */
   CredentialHashes: list(string),
+  /** The hash of the credential that the primary uses if it becomes a secondary. */
+  StandbyCredentialHash: string,
   /** The accessor IDs of the replication tokens that a member without a credential has presented. */
   ReplicationAccessors: list(string),
   /** The prefixes of the service names whose config entries an invited member may write. "" is every service. */
@@ -98,6 +100,10 @@ export type Rotation = ReturnType<typeof Rotation.of>
 /** The authorization of a change of primary. */
 export const Promotion = struct('Promotion', {
   From: string,
+  /** The member ID of the new primary. */
+  MemberID: string,
+  /** Whether the former primary was lost, as opposed to handing over. */
+  PrimaryLost: bool,
   At: time,
   /** The accessor ID of the global token that authorized the change. */
   AccessorID: string,
