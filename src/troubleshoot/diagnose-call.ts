@@ -5,6 +5,7 @@
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
 import { intentionHop } from './diagnose-intention.ts'
+import { issuerHop } from './diagnose-issuer.ts'
 import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './diagnose-service.ts'
 import { gatewayHops, healthHop, healthyInstancesOf } from './diagnose-target.ts'
 import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
@@ -119,6 +120,12 @@ function trustHop(
   name: string,
   result: Fetched<IndexedCARoots>,
 ): Hop {
+  const [here, there] = [
+    { name: datacenter, roots: own },
+    { name, roots: valueOr(result, undefined) },
+  ]
+  const rejected = issuerHop(here, there) ?? issuerHop(there, here)
+  if (rejected) return rejected
   if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${name}`, result)
   const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
     (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)

@@ -1,0 +1,38 @@
+/**
+ * Finds out whether the proxies of one datacenter reject the issuer that signs the certificates of another. Pure.
+ */
+import { X509Certificate } from 'node:crypto'
+import { foldCase } from '#base'
+import { keyIdOf } from '#ca'
+import type { IndexedCARoots } from '#codec'
+import { broken, type Hop } from './hop.ts'
+
+/** A datacenter, and its response to ConnectCA.Roots if it responded. */
+export interface DatacenterRoots {
+  readonly name: string
+  readonly roots: IndexedCARoots | undefined
+}
+
+const REMEDY = { Command: 'hanse federation members' }
+
+/** Returns a broken hop if the proxies of `verifier` reject the certificates that `signer` issues now. */
+export function issuerHop(verifier: DatacenterRoots, signer: DatacenterRoots): Hop | undefined {
+  const policy = verifier.roots?.IssuerPolicy
+  const isNamed = (datacenter: string) => (name: string) => foldCase(name) === foldCase(datacenter)
+  // The proxies of a former member apply no policy.
+  if (!policy || policy.RevokedDatacenters?.some(isNamed(verifier.name))) return undefined
+  if (policy.RevokedDatacenters?.some(isNamed(signer.name))) {
+    return broken(
+      'certificate',
+      `${verifier.name} rejects ${signer.name}, which has left the federation or was evicted`,
+      REMEDY,
+    )
+  }
+  const keyId = signer.roots?.Roots?.find(({ Active }) => Active)?.SigningKeyID
+  const issuers = (policy.Issuers ?? []).filter(({ Datacenter }) => isNamed(signer.name)(Datacenter))
+  if (!policy.Enforced || keyId === undefined) return undefined
+  if (issuers.some(({ CertPEM }) => keyIdOf(new X509Certificate(CertPEM)) === keyId)) return undefined
+  const accepted = issuers.map(({ Subject }) => Subject).join(', ') || 'none'
+  const text = `${signer.name} signs with the key ${keyId}, which is not one of the issuers that ${verifier.name} accepts for it: ${accepted}`
+  return broken('certificate', text, { ...REMEDY, Hint: 'both datacenters must be able to reach the primary' })
+}
