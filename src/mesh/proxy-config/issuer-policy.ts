@@ -14,11 +14,8 @@ import type { InboundService, IntentionRule, ProxyIssuerPolicy, ResolvedCluster,
 /** Higher than the precedence of any intention. */
 const REVOCATION_PRECEDENCE = 1_000
 
-/** Whether a rule stands for a revoked datacenter, and not for an intention. */
-export const isRevocationRule = ({ Precedence }: IntentionRule): boolean => Precedence === REVOCATION_PRECEDENCE
-
 /** Whether a proxy can accept any certificate that names this datacenter. */
-export const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boolean =>
+const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boolean =>
   !policy.RevokedDatacenters.includes(datacenter.toLowerCase()) &&
   (!policy.Enforced || policy.Issuers.some(({ Datacenter }) => Datacenter === datacenter.toLowerCase()))
 

@@ -5,6 +5,7 @@
  * - HTTP connections: route-rbac.ts repeats the RBAC policy in the route table, which applies to open connections at once.
  * - TCP connections: tcp-close.ts fails a health check of the local cluster, at the times that schedule.ts chooses.
  * - TCP connections to a service that has become HTTP: protocol-change.ts keeps their cluster until they are closed.
+ * - Outbound connections to a revoked datacenter: upstream-drain.ts.
  *
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
@@ -28,12 +29,13 @@ import {
   servicesLosingCallers,
   withTcpClose,
 } from './tcp-close.ts'
+import { withUpstreamDrain } from './upstream-drain.ts'
 
 /** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
 export function withRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
   const denied = policy && checksIssuers(policy) ? deniedCallers(config.TrustDomain, policy) : undefined
-  return withTcpClose(config, withRouteRbac(resources, denied))
+  return withTcpClose(config, withRouteRbac(withUpstreamDrain(config, resources), denied))
 }
 
 /** The result of advancing the schedule. */

@@ -18,7 +18,7 @@ import {
   snakeToDefinition,
 } from '#codec'
 import { catalog, configEntry, preparedQuery } from '#endpoints'
-import { decodeEntryJson } from '#mesh'
+import { decodeEntryJson, type ProxyConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import {
   assignVirtualIps,
@@ -64,7 +64,11 @@ export async function replay(scenario: Scenario, change: Partial<RenderContext> 
     },
     ...change,
   }
+  return resourcesFor(await proxyConfigOf(scenario), context)
+}
 
+/** Replays a scenario's inputs, and returns the config of its proxy. */
+export async function proxyConfigOf(scenario: Scenario): Promise<ProxyConfig> {
   const names = scenario.inputs.some(({ at }) => at === 'dc2') ? ['dc1', 'dc2'] : ['dc1']
   const defaultAllow = scenario.acl_default_policy !== 'deny'
   const acl = { intentionPolicy: defaultAllow ? 'allow' : 'deny' } as const
@@ -80,7 +84,7 @@ export async function replay(scenario: Scenario, change: Partial<RenderContext> 
     }
     await replicateGateways(datacenters, names)
     const id = /-proxy-id (\S+)/.exec(scenario.proxy)?.[1] ?? ''
-    return resourcesFor((await proxies.get({ id }, watchOptions())).proxyConfig, context)
+    return (await proxies.get({ id }, watchOptions())).proxyConfig
   } finally {
     proxies.close()
     await datacenters.close()

@@ -1,0 +1,96 @@
+/**
+ * What a server reports of its proxies' roots, issuers and leaves, as proxies connect, lag behind and disconnect.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ManualClock } from '#base'
+import { CARoot, FederationMember, MeshIssuer } from '#codec'
+import type { SidecarConfig } from '#mesh'
+import { StoredRoots } from '#state'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
+import { RECONNECT_MS, TrustLedger } from './trust-ledger.ts'
+import { ProxyTrustReporter, STARTUP_GRACE_MS } from './trust-report.ts'
+
+/** A datacenter with the sidecars of `web` and `api`, the root `old` and the issuer `CN=dc1.1`. */
+async function reporting(context: TestContext) {
+  const datacenters = await federation(['dc1'])
+  const datacenter = datacenters.of('dc1')
+  const { state } = datacenter
+  const setTrust = (roots: readonly string[], subjects: readonly string[], IssuerBinding = 'preparing') =>
+    state.write((tx) => {
+      const Roots = roots.map((ID) => CARoot.of({ ID, RootCert: `PEM of ${ID}`, Active: ID === 'old' }))
+      tx.putCaRoots(StoredRoots.of({ ClusterID: 'x', Roots }))
+      const Issuers = subjects.map((Subject) => MeshIssuer.of({ Datacenter: 'dc1', Subject }))
+      const Members = [FederationMember.of({ Datacenter: 'dc1', Status: 'active', Issuers })]
+      tx.updateFederationTrust((trust) => ({ ...trust, IssuerBinding, Members }))
+    })
+  await setTrust(['old'], ['CN=dc1.1'])
+  for (const service of ['web', 'api']) await registerSidecar(datacenter, service)
+  const { proxies } = proxyWatcherFor(datacenter)
+  const clock = new ManualClock()
+  const ledger = new TrustLedger(clock)
+  const signals = { count: 0 }
+  const reporter = new ProxyTrustReporter({
+    ...{ datacenter: 'dc1', state, clock, ledger },
+    cachedLeafKeyIds: () => ['01:02'],
+    onChange: () => void signals.count++,
+  })
+  context.after(() => {
+    reporter.stop()
+    proxies.close()
+    return datacenters.close()
+  })
+  const configOf = async (service: string) => {
+    const config = (await proxies.get({ id: `${service}-sidecar-proxy` }, watchOptions())).proxyConfig as SidecarConfig
+    return { ...config, Leaf: { ...config.Leaf, CertPEM: '' } }
+  }
+  const trusted = () => {
+    const { TrustedRoots, TrustedIssuers, Lagging } = reporter.report()
+    return [TrustedRoots, TrustedIssuers, Lagging]
+  }
+  return { clock, ledger, reporter, signals, setTrust, configOf, trusted }
+}
+
+test('a report is complete once all registered proxies have connected, or after the grace period', async (t) => {
+  const early = await reporting(t)
+  for (const service of ['web', 'api']) {
+    assert.equal(early.reporter.report().Complete, false)
+    early.ledger.open(service, 'node').applied(await early.configOf(service), true)
+  }
+  assert.equal(early.reporter.report().Complete, true)
+  const { clock, reporter, signals } = await reporting(t)
+  assert.equal(reporter.report().Complete, false)
+  clock.advance(STARTUP_GRACE_MS + 1_000)
+  const { Complete, LeafAuthorityKeyIDs } = reporter.report()
+  assert.deepEqual([Complete, LeafAuthorityKeyIDs, signals.count], [true, ['01:02'], 1])
+})
+
+test('a root or issuer is trusted once every proxy has applied it, or has stayed disconnected', async (t) => {
+  const { clock, ledger, setTrust, configOf, trusted } = await reporting(t)
+  const [web, api] = [ledger.open('web', 'node'), ledger.open('api', 'node')]
+  web.applied(await configOf('web'), true)
+  api.applied(await configOf('api'), true)
+  await setTrust(['old', 'new'], ['CN=dc1.1', 'CN=dc1.2'])
+  web.applied(await configOf('web'), true)
+  const held = [['old'], ['CN=dc1.1'], ['api']]
+  assert.deepEqual(trusted(), held)
+  api.end()
+  clock.advance(RECONNECT_MS - 1)
+  const again = ledger.open('api', 'node')
+  clock.advance(RECONNECT_MS)
+  assert.deepEqual(trusted(), held)
+  again.end()
+  clock.advance(RECONNECT_MS)
+  assert.deepEqual(trusted(), [['old', 'new'], ['CN=dc1.1', 'CN=dc1.2'], []])
+  ledger.open('from another server', 'node').resumed()
+  assert.deepEqual(trusted(), [[], [], ['from another server']])
+})
+
+test('a sidecar of an earlier release prevents enforcement, but no later rotation', async (t) => {
+  const { ledger, reporter, setTrust, configOf, trusted } = await reporting(t)
+  ledger.open('web', 'node').applied(await configOf('web'), false)
+  assert.deepEqual(trusted(), [['old'], [], ['web']])
+  await setTrust(['old'], ['CN=dc1.2'], 'enforced')
+  assert.deepEqual([trusted(), reporter.report().Unenforcing], [[['old'], ['CN=dc1.2'], []], ['web']])
+})

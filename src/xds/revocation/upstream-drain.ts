@@ -1,0 +1,41 @@
+/**
+ * Makes Envoy drain the connections that an application has open to a revoked datacenter.
+ *
+ * Such a datacenter has no endpoints, so new connections and requests fail or fail over at once. But Envoy never closes
+ * a TCP connection or a running request because its endpoint was removed. Changing the filter chain closes them when the
+ * drain ends. A built-in mesh gateway on the path closes them immediately.
+ */
+import type { ProxyConfig } from '#mesh'
+import { referencesOf } from '../delta/references.ts'
+import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
+import { withChains } from '../resources/listener-settings.ts'
+
+export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+  if (!('Clusters' in config) || !config.IssuerPolicy?.RevokedDatacenters.length) return resources
+  const { RevokedDatacenters } = config.IssuerPolicy
+  /** The revoked datacenters that each cluster leads to. */
+  const byCluster = new Map(
+    config.Clusters.flatMap(({ Name, Targets }) => {
+      const revoked = RevokedDatacenters.filter((name) =>
+        Targets.some(({ Datacenter }) => Datacenter.toLowerCase() === name),
+      )
+      return revoked.length === 0 ? [] : [[Name, revoked] as const]
+    }),
+  )
+  if (byCluster.size === 0) return resources
+  const routes = new Map(resources.routes.map((each) => [each.name, each]))
+  const revokedBehind = (resource: object | undefined): readonly string[] => {
+    const { clusters, children } = referencesOf('routes', '', resource ?? {})
+    return [
+      ...clusters.flatMap((name) => byCluster.get(name) ?? []),
+      ...children.flatMap((name) => revokedBehind(routes.get(name))),
+    ]
+  }
+  const marked = (chain: FilterChain): FilterChain => {
+    const revoked_datacenters = [...new Set(revokedBehind(chain))].sort()
+    if (revoked_datacenters.length === 0) return chain
+    const filter_metadata = { ...chain.metadata?.filter_metadata, hanse: { revoked_datacenters } }
+    return { ...chain, metadata: { ...chain.metadata, filter_metadata } }
+  }
+  return { ...resources, listeners: resources.listeners.map((listener) => withChains(listener, marked)) }
+}
