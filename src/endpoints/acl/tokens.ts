@@ -214,10 +214,9 @@ export const tokenSet = writeOperation({
   inPrimary: ({ ACLToken: token }) => !token.Local,
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   run: (context, { ACLToken: given, Create, CAS }) =>
-    write(context, (tx) => {
+    write(context, (tx, dependencies) => {
       const { AccessorID, ModifyIndex } = given
       if (CAS) checkCasIndex(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
-      const dependencies = { ...tokenDependencies(context), stored: aclLookupsForTokenWrite(tx, context) }
       return Create || given.AccessorID === ''
         ? prepareNewToken(given, dependencies)
         : prepareChangedToken(given, dependencies)
@@ -234,24 +233,23 @@ export const tokenClone = writeOperation({
   missesRecord: ({ ACLToken: token }, facts) => isMissing(token.AccessorID, facts),
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   run: (context, { ACLToken: { AccessorID, Description } }) =>
-    write(context, (tx) => {
+    write(context, (tx, dependencies) => {
       const source = tx.aclTokens.get(AccessorID)
       if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      return prepareClone(source, Description, {
-        ...tokenDependencies(context),
-        stored: aclLookupsForTokenWrite(tx, context),
-      })
+      return prepareClone(source, Description, dependencies)
     }),
 })
 
-function tokenDependencies(context: CallContext) {
-  const { random, clock } = context
-  return { random, wallMs: clock.wallMs(), bounds: EXPIRATION_BOUNDS, localTokens: supportsLocalTokens(context) }
-}
-
-async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): Promise<ACLToken> {
+async function write(
+  context: CallContext,
+  make: (tx: WriteTx, dependencies: Parameters<typeof prepareNewToken>[1]) => ACLToken,
+): Promise<ACLToken> {
+  const { state, random, clock } = context
+  // This reads the state, which a write callback may not do.
+  const localTokens = supportsLocalTokens(context)
   const { value } = await state.write((tx) => {
-    const token = make(tx)
+    const stored = aclLookupsForTokenWrite(tx, context)
+    const token = make(tx, { random, wallMs: clock.wallMs(), bounds: EXPIRATION_BOUNDS, localTokens, stored })
     if (token.SecretID !== '') tx.claimAclSecret(token.SecretID)
     tx.putAclToken(token)
     return token
