@@ -20,6 +20,12 @@ export { secretsCheckOperation, secretsStatusOperation } from './trust/kubernete
 export { authorizeMember, memberOperation } from './trust/member-authorization.ts'
 export { connectMeshCa, memberFacts } from './trust/mesh-ca/mesh-identity.ts'
 export type { RotationRun, RotationStep, StagedRotation } from './trust/staged-rotation.ts'
+export {
+  decideExposedOperation,
+  listExposedOperation,
+  replicationTokenOperation,
+} from './trust/tokens/token-operations.ts'
+export { addTokenTrust, adoptReplicationToken, tokenProblems } from './trust/tokens/token-trust.ts'
 export type { TrustCore } from './trust/trust-core.ts'
 export { LocalServers } from './wan/local-servers.ts'
 export {

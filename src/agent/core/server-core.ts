@@ -4,7 +4,7 @@
  */
 import { type Logger, messageOf } from '#base'
 import { type Endpoints, withLivePrimary } from '#endpoints'
-import { Federation, type FederationProblem } from '#federation'
+import { addTokenTrust, adoptReplicationToken, Federation, type FederationProblem, tokenProblems } from '#federation'
 import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
 import type { State } from '#state'
@@ -97,10 +97,15 @@ export async function startServerCore(
       wan: gossip.wan,
       state,
       certificates: () => certificates.list(),
-      serverProblems: (): readonly FederationProblem[] => [...(backups?.problems() ?? []), ...meshCaProblems(ca)],
+      serverProblems: (): readonly FederationProblem[] => [
+        ...(backups?.problems() ?? []),
+        ...meshCaProblems(ca),
+        ...tokenProblems(federation.trust),
+      ],
       log: logSink.logger('agent.federation'),
     },
   )
+  addTokenTrust(federation.trust)
   const leadership = new Leadership(
     { address: rpcAddress, nodeId, name: nodeName },
     { engine, clock, log, metrics, announce: () => announceLeader(gossip, nodeName, log) },
@@ -127,7 +132,11 @@ export async function startServerCore(
 
   // Start the components. The RPC drain is registered last, so the drain runs first at shutdown. Clients then move to
   // other servers while all components still work.
-  tokens.onSet((kind) => kind === 'replication' && federation.retryReplication())
+  tokens.onSet((kind) => {
+    if (kind !== 'replication') return
+    federation.retryReplication()
+    void adoptReplicationToken(federation.trust, tokens.get(kind))
+  })
   started.add(federation, (running) => running.stop()).start()
   federation.usePrimaryGateways(primary.gateways.map(parseGateway))
   primary.onChange((hasNewName) => {

@@ -22,6 +22,7 @@ import { decodeBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { callOptionsAcceptingRecoveryToken } from './agent-acl.ts'
+import { federationTokenRoutes } from './federation-tokens.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
@@ -65,6 +66,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
       },
       rejectsParams: 'nothing',
     },
+    ...federationTokenRoutes(context),
     { pattern: '/v1/internal/gateway-traffic', methods: { PUT: trafficHandler(agent) }, rejectsParams: 'nothing' },
   ]
 }

@@ -61,6 +61,9 @@ export const FederationMember = struct('FederationMember', {
   /** The prefixes of the service names whose config entries an invited member may write. "" is every service. */
   ConfigWritePrefixes: list(string),
   Issuers: list(MeshIssuer),
+  /** The ID of the last request that the member replace its credential, and of the last one that it has fulfilled. */
+  RenewalWanted: string,
+  Renewed: string,
 })
 export type FederationMember = ReturnType<typeof FederationMember.of>
 
@@ -112,6 +115,10 @@ export const Promotion = struct('Promotion', {
 })
 export type Promotion = ReturnType<typeof Promotion.of>
 
+/** The start of a `rotate -compromised`. A thief may have read or created every token that is older. */
+export const TokenExposure = struct('TokenExposure', { ID: string, At: time })
+export type TokenExposure = ReturnType<typeof TokenExposure.of>
+
 /** The federation's members and trust anchors. The record contains no secrets. */
 export const FederationTrust = struct('FederationTrust', {
   Primary: string,
@@ -128,6 +135,7 @@ export const FederationTrust = struct('FederationTrust', {
   /** The IDs of the mesh roots that were last removed ahead of time. Secondaries remove them at once too. */
   DroppedRoots: list(string),
   Rotation: pointer(Rotation),
+  TokenExposure: pointer(TokenExposure),
   ...raftIndex,
 })
 export type FederationTrust = ReturnType<typeof FederationTrust.of>
@@ -160,6 +168,8 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   TrustedServerCAs: list(string),
   /** The SHA-256 hash, in hex, of the member credential or replication token in use. */
   CredentialHash: string,
+  /** The ID of the last `TokenExposure` whose tokens the datacenter has revoked. */
+  RevokedExposure: string,
   /** The subject of the issuer that signs leaf certificates; empty for a root or an unnamed intermediate. */
   SigningSubject: string,
   SigningKeyID: string,

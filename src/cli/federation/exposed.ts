@@ -1,0 +1,67 @@
+/**
+ * `hanse federation exposed`: lists the tokens and auth methods that `rotate -compromised` has left to the operator,
+ * and deletes or keeps them.
+ */
+import { escapeControlCharacters } from '#base'
+import type { ApiResource } from '#client'
+import { ExposedObjects, goJson } from '#codec'
+import { withAgent } from '../agent-api.ts'
+import { API_FLAGS } from '../api-flags.ts'
+import { columns } from '../columns.ts'
+import type { Command } from '../command.ts'
+import { confirm } from '../confirm.ts'
+
+const EXPOSED: ApiResource<ExposedObjects> = { path: '/v1/federation/exposed', kind: ExposedObjects }
+
+function exposedText({ Datacenter, Tokens, AuthMethods }: ExposedObjects): string {
+  const rows = [
+    ...(Tokens ?? []).map(({ AccessorID, Local, Description }) => [
+      Local ? 'local token' : 'global token',
+      AccessorID,
+      Description,
+    ]),
+    ...(AuthMethods ?? []).map((name) => ['auth method', name, '']),
+  ]
+  if (rows.length === 0) return `No token or auth method in "${Datacenter}" is exposed.`
+  return columns([
+    ['Kind', 'ID', 'Description'],
+    ...rows.map((row) => row.map((cell) => escapeControlCharacters(cell))),
+  ])
+}
+
+export const command: Command = {
+  name: 'federation exposed',
+  help: `Lists the tokens and auth methods of one datacenter that existed before \`hanse federation rotate -compromised\` and were not
+revoked by it. The thief may have read or created them. Global tokens are listed in the primary. A token leaves the list when you
+delete it, and an auth method when you update or delete it. \`hanse federation status\` reports a problem until the list is empty.`,
+  flags: {
+    ...API_FLAGS,
+    'delete-tokens': { kind: 'bool', help: 'Delete all listed tokens' },
+    'delete-auth-methods': {
+      kind: 'bool',
+      help: 'Delete all listed auth methods, with their binding rules and the tokens that they have issued',
+    },
+    keep: { kind: 'bool', help: 'Keep whatever is not deleted, and stop listing it' },
+    'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+  },
+  run(context) {
+    const { flags, print } = context
+    const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+    const decision = {
+      DeleteTokens: flags.bool('delete-tokens'),
+      DeleteAuthMethods: flags.bool('delete-auth-methods'),
+      Keep: flags.bool('keep'),
+    }
+    return withAgent(context, async (agent) => {
+      let exposed = await agent.get('Error listing exposed tokens', EXPOSED)
+      if (Object.values(decision).includes(true)) {
+        if (!isJson) print(`${exposedText(exposed)}\n`)
+        if (!(await confirm(context, 'Continue?'))) return 1
+        exposed = await agent.write('Error updating exposed tokens', 'PUT', EXPOSED, decision)
+      }
+      print(isJson ? goJson(ExposedObjects.toJson(exposed), { indent: '    ' }) : exposedText(exposed))
+      return 0
+    })
+  },
+}

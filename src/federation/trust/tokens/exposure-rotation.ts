@@ -1,0 +1,75 @@
+/**
+ * The first part of `rotate -compromised`: revokes the tokens that a stolen replication token could read or plant.
+ */
+import { aclError, managementToken, timeText } from '#acl'
+import { uuid } from '#base'
+import type { StagedRotation } from '../staged-rotation.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { markExposure, privilegeTest, revokeToken, TOKENS_PER_COMMIT } from './exposure.ts'
+import type { TokenDistribution } from './replication-rotation.ts'
+import { issueTokens } from './replication-tokens.ts'
+import { applyExposure } from './token-delivery.ts'
+
+const DESCRIPTION = 'Management token from hanse federation rotate -compromised'
+/** How many tokens a plan names. */
+const MAX_NAMED_TOKENS = 20
+
+const REMAINING = [
+  'The thief may have read or created the other tokens and the auth methods. In each datacenter, list them with `hanse federation exposed`, and replace or delete them.',
+  'The thief may have changed policies, roles, binding rules, config entries and intentions. Review them.',
+  'Give a new token to everything that used a revoked one. A proxy cannot renew its certificates until it has one. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
+]
+
+export function exposureRotation(core: TrustCore, distribution: TokenDistribution): StagedRotation {
+  const { state, clock, random } = core.dependencies
+  const privileged = () => state.read((tx) => tx.aclTokens.all().filter(privilegeTest(tx))).value
+  const waitForMembers = async () => {
+    const id = core.record()?.TokenExposure?.ID ?? ''
+    await applyExposure(core, core.record())
+    return core.waitingFor(({ RevokedExposure }) =>
+      id === '' || RevokedExposure === id ? undefined : 'has not revoked its exposed tokens yet',
+    )
+  }
+  return {
+    outlook() {
+      if (!core.endpoints.acl.enabled) return {}
+      const tokens = privileged()
+      const named = tokens
+        .slice(0, MAX_NAMED_TOKENS)
+        .map(({ AccessorID, Description }) => `the token ${AccessorID} ${JSON.stringify(Description.slice(0, 80))}`)
+      return {
+        preventedBy: core.unsupportedMembers(),
+        revokes: [
+          `every token with acl:write, operator:write or keyring:write, in every datacenter (${tokens.length} in "${core.datacenter}")`,
+          ...named,
+          'every token from a Kubernetes login, which pods replace by themselves',
+        ],
+        remaining: REMAINING,
+      }
+    },
+    // While one old token with acl:write is valid, the thief can read every new token. So they all go in the
+    // transaction that creates the new ones.
+    begin(tx, { id, managementSecret: secret }) {
+      if (secret === '') return
+      const exposed = tx.aclTokens.all().filter(privilegeTest(tx))
+      if (exposed.length > TOKENS_PER_COMMIT) {
+        const text = `Cannot revoke ${exposed.length} privileged tokens at once; the limit is ${TOKENS_PER_COMMIT}. Delete some of them, or the policy that they share, and run the command again`
+        throw aclError('TOKEN_CHANGE_REFUSED', { text })
+      }
+      const At = timeText(clock.wallMs())
+      issueTokens(tx, id, core.dependencies)
+      for (const token of exposed) revokeToken(tx, token)
+      tx.claimAclSecret(secret)
+      tx.putAclToken(managementToken({ accessor: uuid(random), secret, description: DESCRIPTION, createTime: At }))
+      markExposure(tx, id, { inPrimary: true })
+      tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: { ID: id, At } }))
+    },
+    // The members that joined with the federation secret cannot replicate until they have their new tokens.
+    async distribute(run) {
+      await applyExposure(core, core.record())
+      return distribution.advance(run)
+    },
+    activate: waitForMembers,
+    retire: waitForMembers,
+  }
+}

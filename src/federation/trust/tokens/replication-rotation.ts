@@ -1,0 +1,118 @@
+/**
+ * The rotation of what secondaries authenticate with: replication tokens and member credentials.
+ *
+ * The primary pushes replication tokens. A member with a credential replaces it when it renews its server certificate,
+ * so the rotation only requests that renewal.
+ */
+import { credentialHash, messageOf } from '#base'
+import type { FederationMember, FederationTrust, RotationWait } from '#codec'
+import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { presentMembers, reasonToWait } from '../waits.ts'
+import { isManagementToken, revokeAll } from './exposure.ts'
+import { forgetOlderTokens, issuedToken, issueTokens, olderTokens, tokenMembers } from './replication-tokens.ts'
+import { deliverToken } from './token-delivery.ts'
+
+/** How long a member has to report a token before it is sent the token again. */
+const REDELIVERY_MS = 3_000
+
+const hasCredential = (trust: FederationTrust, { Status, Datacenter, CredentialHashes }: FederationMember): boolean =>
+  Status === 'active' && Datacenter !== trust.Primary && Boolean(CredentialHashes?.length)
+
+/** Gives the members of one federation their new replication tokens. */
+export class TokenDistribution {
+  readonly #core: TrustCore
+  /** The last delivery to each datacenter. */
+  readonly #delivered = new Map<string, { readonly accessor: string; readonly atMs: number }>()
+
+  constructor(core: TrustCore) {
+    this.#core = core
+  }
+
+  /** Issues and delivers the tokens. @returns the members whose servers do not all use their new token yet */
+  async advance({ id, signal }: RotationRun): Promise<readonly RotationWait[]> {
+    const core = this.#core
+    if (!core.endpoints.acl.enabled) return []
+    await core.dependencies.state.write((tx) => issueTokens(tx, id, core.dependencies))
+    const present = presentMembers(core.record())
+    const members = tokenMembers(core.record()).filter(({ ID }) => present.some((each) => each.ID === ID))
+    const waits = members.map(async (member) => {
+      const Reason = await this.#advanceMember(member, id, signal).catch(
+        (error: unknown) => `it has not received its new replication token: ${messageOf(error)}`,
+      )
+      return Reason === undefined ? [] : [{ Datacenter: member.Datacenter, Reason }]
+    })
+    return (await Promise.all(waits)).flat()
+  }
+
+  async #advanceMember(member: FederationMember, id: string, signal: AbortSignal): Promise<string | undefined> {
+    const { state, clock } = this.#core.dependencies
+    const token = state.read((tx) => issuedToken(tx, id, member.Datacenter)).value
+    if (token === undefined) return 'it has no new replication token yet'
+    const hash = credentialHash(token.SecretID)
+    const reason = reasonToWait(this.#core.view, member, ({ CredentialHash }) =>
+      CredentialHash === hash ? undefined : 'does not use the new replication token yet',
+    )
+    const last = this.#delivered.get(member.Datacenter)
+    const isRecent = last?.accessor === token.AccessorID && clock.nowMs() < last.atMs + REDELIVERY_MS
+    if (reason === undefined || isRecent) return reason
+    await deliverToken(this.#core, member.Datacenter, token, signal)
+    this.#delivered.set(member.Datacenter, { accessor: token.AccessorID, atMs: clock.nowMs() })
+    return reason
+  }
+}
+
+/** Requests new member credentials. @returns the members that still have their old credential */
+async function renewCredentials(core: TrustCore, { id }: RotationRun): Promise<readonly RotationWait[]> {
+  const trust = await core.update((before) => {
+    const wanted = (member: FederationMember) =>
+      hasCredential(before, member) ? { ...member, RenewalWanted: id } : member
+    return { ...before, Members: before.Members?.map(wanted) ?? null }
+  })
+  return presentMembers(trust)
+    .filter((member) => hasCredential(trust, member) && member.Renewed !== id)
+    .map(({ Datacenter }) => ({ Datacenter, Reason: 'it has not replaced its member credential yet' }))
+}
+
+export function replicationRotation(core: TrustCore, distribution: TokenDistribution): StagedRotation {
+  const { state } = core.dependencies
+  const renew = async (run: RotationRun) => [
+    ...(await renewCredentials(core, run)),
+    ...(await distribution.advance(run)),
+  ]
+  return {
+    outlook({ compromised }) {
+      const { enabled } = core.endpoints.acl
+      // No rotation has this ID, so these are all replication tokens.
+      const tokens = enabled ? state.read((tx) => olderTokens(tx, '-')).value : []
+      const kept = compromised ? [] : tokens.filter(isManagementToken)
+      const isShared = `The federation secret has a revoked replication token. Before another datacenter joins with it, export it again with the token from GET /v1/federation/replication-token in "${core.datacenter}". On Kubernetes, the controller does that.`
+      return {
+        preventedBy: enabled ? core.unsupportedMembers() : [],
+        revokes: [...(tokens.length > kept.length ? ['every replication token'] : []), 'every member credential'],
+        remaining: [
+          ...(tokens.length > kept.length ? [isShared] : []),
+          ...kept.map(
+            ({ AccessorID }) =>
+              `The management token ${AccessorID} has served as a replication token, and stays valid. Replace it, and delete it: hanse acl token delete -accessor-id ${AccessorID}`,
+          ),
+        ],
+      }
+    },
+    // The primary accepts a new token as soon as it exists, so nothing has to wait for it.
+    async distribute({ id }) {
+      if (core.endpoints.acl.enabled) await state.write((tx) => issueTokens(tx, id, core.dependencies))
+      return []
+    },
+    activate: renew,
+    async retire(run) {
+      // A datacenter may have joined with the old token since the last step.
+      const waits = await renew(run)
+      if (waits.length > 0 || !core.endpoints.acl.enabled) return waits
+      // Operators need their management token. With -compromised, it has been replaced already.
+      await revokeAll(state, (tx) => olderTokens(tx, run.id).filter((token) => !isManagementToken(token)))
+      await state.write((tx) => forgetOlderTokens(tx, run.id))
+      return []
+    },
+  }
+}

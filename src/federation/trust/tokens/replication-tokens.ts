@@ -1,0 +1,123 @@
+/**
+ * Issues and retires replication tokens in the primary's store.
+ *
+ * A rotation gives each member that joined with the federation secret a token of its own, so that an eviction can
+ * revoke it. One more token replaces the shared token in the federation secret.
+ */
+import { ANONYMOUS_ACCESSOR, policyHash, timeText, tokenHash } from '#acl'
+import { type Clock, type Random, uuid } from '#base'
+import { activeMembers } from '#ca'
+import { ACLPolicy, ACLToken, type FederationMember, type FederationTrust } from '#codec'
+import { REPLICATION_TOKEN } from '#endpoints'
+import type { ReadTx, WriteTx } from '#state'
+import { isManagementToken, privilegeTest } from './exposure.ts'
+
+/** The trust secrets `<ISSUED><rotation ID>/<datacenter>` and `<UNDELIVERED><datacenter>` hold accessor IDs. */
+const ISSUED = 'issued-replication-token/'
+const UNDELIVERED = 'undelivered-replication-token/'
+/** Stands for the federation secret in place of a datacenter's name. */
+const SHARED = '*'
+
+/** The policy of the replication token that the Kubernetes controller and the manual create. */
+const POLICY_NAME = 'acl-replication-token'
+const POLICY_RULES = `acl = "write"
+operator = "write"
+keyring = "read"
+agent_prefix "" { policy = "read" }
+node_prefix "" { policy = "write" }
+service_prefix "" { policy = "read" intentions = "read" }`
+
+interface Sources {
+  readonly clock: Clock
+  readonly random: Random
+}
+
+/** Returns the members that authenticate with a replication token. One that uses the anonymous token needs none. */
+export function tokenMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
+  return activeMembers(trust).filter(
+    ({ Datacenter, JoinedBy, CredentialHashes, ReplicationAccessors }) =>
+      Datacenter !== trust?.Primary &&
+      JoinedBy !== 'invitation' &&
+      !CredentialHashes?.length &&
+      ReplicationAccessors?.at(-1) !== ANONYMOUS_ACCESSOR,
+  )
+}
+
+const tokensOf = (tx: ReadTx, accessors: Iterable<string>): readonly ACLToken[] =>
+  [...new Set(accessors)].flatMap((accessor) => (accessor !== ANONYMOUS_ACCESSOR && tx.aclTokens.get(accessor)) || [])
+
+const valuesOf = (tx: ReadTx, prefix: string) =>
+  tx.trustSecrets.withPrefix(prefix).map(({ SecretValue }) => SecretValue)
+
+/** Returns the replication tokens that the rotation with this ID has not issued. */
+export function olderTokens(tx: ReadTx, id: string): readonly ACLToken[] {
+  const policy = tx.aclPolicies.byName(POLICY_NAME)
+  const current = new Set(valuesOf(tx, `${ISSUED}${id}/`))
+  return tokensOf(tx, [
+    ...(tx.federationTrust()?.Members ?? []).flatMap(({ ReplicationAccessors }) => ReplicationAccessors ?? []),
+    ...valuesOf(tx, ISSUED),
+    // The token of a federation secret that no datacenter has used yet is known only by its policy.
+    ...(policy ? tx.aclTokens.ofPolicy(policy.ID) : []).map(({ AccessorID }) => AccessorID),
+  ]).filter(({ AccessorID }) => !current.has(AccessorID))
+}
+
+/** Returns the token that a rotation has issued for a datacenter, unless somebody has deleted it. */
+export function issuedToken(tx: ReadTx, id: string, datacenter: string): ACLToken | undefined {
+  const accessor = tx.trustSecrets.get(`${ISSUED}${id}/${datacenter}`)
+  return accessor === undefined ? undefined : tx.aclTokens.get(accessor)
+}
+
+/** Returns the links for a new token: those of the token that it replaces, but never a management token's. */
+function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): Pick<ACLToken, 'Policies' | 'Roles'> {
+  const isPrivileged = privilegeTest(tx)
+  const model = replaced.find((token) => isPrivileged(token) && !isManagementToken(token))
+  if (model !== undefined) return { Policies: model.Policies, Roles: model.Roles }
+  const existing = tx.aclPolicies.byName(POLICY_NAME)
+  const policy = existing ?? ACLPolicy.of({ ID: uuid(random), Name: POLICY_NAME, Rules: POLICY_RULES })
+  if (existing === undefined) tx.putAclPolicy({ ...policy, Hash: policyHash(policy) })
+  return { Policies: [{ ID: policy.ID, Name: policy.Name }], Roles: null }
+}
+
+/** Creates the tokens that the rotation with this ID still lacks. */
+export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources): void {
+  const older = olderTokens(tx, id)
+  const issue = (datacenter: string, Description: string, replaced: readonly ACLToken[]): ACLToken => {
+    const ids = { AccessorID: uuid(random), SecretID: uuid(random), CreateTime: timeText(clock.wallMs()) }
+    const token = ACLToken.of({ ...ids, Description, ...linksFor(tx, replaced, random) })
+    tx.putAclToken({ ...token, Hash: tokenHash(token) })
+    tx.putTrustSecret(`${ISSUED}${id}/${datacenter}`, token.AccessorID)
+    return token
+  }
+  for (const { Datacenter, ReplicationAccessors } of tokenMembers(tx.federationTrust())) {
+    if (issuedToken(tx, id, Datacenter) !== undefined) continue
+    const own = tokensOf(tx, (ReplicationAccessors ?? []).toReversed())
+    const { AccessorID } = issue(Datacenter, `Replication token of ${Datacenter}`, [...own, ...older])
+    tx.putTrustSecret(UNDELIVERED + Datacenter, AccessorID)
+  }
+  // A federation that has only ever used invitations has no shared token, and gets none.
+  if (older.length === 0 || issuedToken(tx, id, SHARED) !== undefined) return
+  tx.putTrustSecret(REPLICATION_TOKEN, issue(SHARED, 'Replication token of the federation secret', older).SecretID)
+}
+
+/** Returns the token that a datacenter has not received yet, if any. */
+export function undeliveredToken(tx: ReadTx, datacenter: string): ACLToken | undefined {
+  const accessor = tx.trustSecrets.get(UNDELIVERED + datacenter)
+  return accessor === undefined ? undefined : tx.aclTokens.get(accessor)
+}
+
+export function markDelivered(tx: WriteTx, datacenter: string, { AccessorID }: ACLToken): void {
+  if (tx.trustSecrets.get(UNDELIVERED + datacenter) === AccessorID) tx.deleteTrustSecret(UNDELIVERED + datacenter)
+}
+
+/** Forgets the tokens of earlier rotations, and removes deleted tokens from the trust record. */
+export function forgetOlderTokens(tx: WriteTx, id: string): void {
+  for (const { Name } of tx.trustSecrets.withPrefix(ISSUED)) {
+    if (!Name.startsWith(`${ISSUED}${id}/`)) tx.deleteTrustSecret(Name)
+  }
+  const exists = (accessor: string) => tx.aclTokens.get(accessor) !== undefined
+  const pruned = (member: FederationMember) =>
+    member.ReplicationAccessors?.every(exists) === false
+      ? { ...member, ReplicationAccessors: member.ReplicationAccessors.filter(exists) }
+      : member
+  tx.updateFederationTrust((trust) => ({ ...trust, Members: trust.Members?.map(pruned) ?? null }))
+}

@@ -1,0 +1,87 @@
+/**
+ * Takes a new replication token from the primary to a member, through the member's mesh gateways.
+ *
+ * The member cannot fetch the token, because the thief of the old token could make the same request.
+ */
+import { aclError, isUuid } from '#acl'
+import { activeMember } from '#ca'
+import {
+  type ACLToken,
+  decode,
+  Empty,
+  encode,
+  type FederationTrust,
+  ReplicationTokenBody,
+  TrustRecordReply,
+  TrustRecordRequest,
+} from '#codec'
+import { type CallOperation, MEMBER_CREDENTIAL, REPLICATION_TOKEN } from '#endpoints'
+import type { TrustCore } from '../trust-core.ts'
+import { keepExposed, revokedExposure, revokeExposedTokens } from './exposure.ts'
+import { markDelivered } from './replication-tokens.ts'
+
+const METHOD = 'Federation.SetReplicationToken'
+const CHECK_TIMEOUT_MS = 10_000
+const DELIVERY_TIMEOUT_MS = 20_000
+
+/** Sends a member its token. @throws the router's errors, and the member's */
+export async function deliverToken(
+  core: TrustCore,
+  datacenter: string,
+  token: ACLToken,
+  signal: AbortSignal,
+): Promise<void> {
+  const { router, state } = core.dependencies
+  const body = encode(ReplicationTokenBody, { SecretID: token.SecretID })
+  await router.forward({ datacenter, method: METHOD, body, timeoutMs: DELIVERY_TIMEOUT_MS, own: true, signal })
+  await state.write((tx) => markDelivered(tx, datacenter, token))
+}
+
+/** Revokes the tokens of the exposure in a trust record, unless this datacenter has joined since. */
+export async function applyExposure(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
+  const { state } = core.dependencies
+  const exposure = trust?.TokenExposure
+  const member = activeMember(trust, core.datacenter)
+  if (!exposure || member === undefined || state.read(revokedExposure).value === exposure.ID) return
+  if (Date.parse(member.JoinedAt) > Date.parse(exposure.At)) await state.write((tx) => keepExposed(tx, exposure.ID))
+  else await revokeExposedTokens(state, exposure)
+}
+
+/** Fetches the trust record with a token, which proves that the primary accepts the token from this datacenter. */
+async function recordFor(core: TrustCore, Token: string): Promise<FederationTrust | undefined> {
+  const { router } = core.dependencies
+  const { primary: datacenter, recordOperation } = core
+  const body = encode(
+    TrustRecordRequest,
+    TrustRecordRequest.of({ Datacenter: datacenter, Member: core.datacenter, Token }),
+  )
+  const call = { datacenter, method: recordOperation.name, body, timeoutMs: CHECK_TIMEOUT_MS, own: true }
+  const { Trust } = decode(TrustRecordReply, await router.forward(call))
+  return Trust ?? undefined
+}
+
+/** Declares the RPC with which a member receives its token. */
+export function setReplicationTokenOperation(core: TrustCore): CallOperation<ReplicationTokenBody, Empty> {
+  return {
+    name: METHOD,
+    access: 'write',
+    args: ReplicationTokenBody,
+    reply: Empty,
+    scope: 'here',
+    callers: (_, { primaryDatacenter }) => primaryDatacenter,
+    publicReason: "only the primary's servers may call it, and the member checks the token in the primary",
+    async run({ state, signal }, { SecretID }) {
+      const hasCredential = state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL)).value !== undefined
+      if (core.isPrimary || hasCredential || !isUuid(SecretID)) {
+        throw aclError('PERMISSION_REFUSED', { reason: `"${core.datacenter}" has no use for this replication token` })
+      }
+      // A certificate alone must not change anything, because the servers' CA key is part of the federation secret.
+      await core.dependencies.identity.confirm(core.endpoints, signal() ?? new AbortController().signal)
+      const trust = await recordFor(core, SecretID)
+      // The thief's tokens go first. Otherwise they could read the new token, and all that it replicates.
+      await applyExposure(core, trust)
+      await state.write((tx) => tx.putTrustSecret(REPLICATION_TOKEN, SecretID))
+      return Empty.of()
+    },
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Adds tokens to federation trust: their rotations, the tasks that keep a datacenter's tokens in line with the trust
+ * record, and the status problems.
+ */
+import { ANONYMOUS_SECRET, hashedToken, isGuessable } from '#acl'
+import { messageOf } from '#base'
+import { activeMember, activeMembers } from '#ca'
+import { REPLICATION_TOKEN } from '#endpoints'
+import type { ReadTx } from '#state'
+import type { FederationProblem } from '../../status/status.ts'
+import { runningRotation } from '../rotation/rotation-record.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { remainingExposed, revokedExposure, TOKENS_PER_COMMIT } from './exposure.ts'
+import { exposureRotation } from './exposure-rotation.ts'
+import { replicationRotation, TokenDistribution } from './replication-rotation.ts'
+import { tokenMembers, undeliveredToken } from './replication-tokens.ts'
+import { applyExposure, deliverToken, setReplicationTokenOperation } from './token-delivery.ts'
+import { decideExposedOperation, listExposedOperation, replicationTokenOperation } from './token-operations.ts'
+
+export function addTokenTrust(core: TrustCore): void {
+  const { state } = core.dependencies
+  const distribution = new TokenDistribution(core)
+  core.rotations.register('tokens', exposureRotation(core, distribution))
+  core.rotations.register('replication', replicationRotation(core, distribution))
+  core.addOperations(
+    setReplicationTokenOperation(core),
+    replicationTokenOperation,
+    listExposedOperation,
+    decideExposedOperation,
+  )
+  core.contribute(() => ({ RevokedExposure: state.read(revokedExposure).value }))
+  core.addReconciler('leader', 'revoke the exposed tokens', () => applyExposure(core, core.record()))
+  core.addReconciler('secondary', 'replace the secrets of global tokens with hashes', () => forgetSecrets(core))
+  core.addReconciler('primary', 'deliver a replication token', (signal) => deliverToReturned(core, signal))
+}
+
+/** Lets a replication token that an operator has just set take the place of one from a rotation. Never rejects. */
+export async function adoptReplicationToken({ isPrimary, dependencies }: TrustCore, secret: string): Promise<void> {
+  const { state, log } = dependencies
+  const isStored = (tx: ReadTx) => tx.trustSecrets.get(REPLICATION_TOKEN) !== undefined
+  if (isPrimary || secret === '' || !state.read(isStored).value) return
+  await state
+    .write((tx) => isStored(tx) && tx.putTrustSecret(REPLICATION_TOKEN, secret))
+    .catch((error: unknown) => log.error('failed to store the new replication token', { error: messageOf(error) }))
+}
+
+/** Removes the secrets that a datacenter had stored before it was converted to an invited member. */
+async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
+  const withSecrets = (tx: ReadTx) =>
+    tx.aclTokens.all().filter(({ Local, SecretID }) => !Local && SecretID !== '' && SecretID !== ANONYMOUS_SECRET)
+  const isDue = (tx: ReadTx) => {
+    const trust = tx.federationTrust()
+    if (trust?.Primary === datacenter || activeMember(trust, datacenter)?.JoinedBy !== 'invitation') return false
+    return tx.trustSecrets.get(REPLICATION_TOKEN) !== undefined || withSecrets(tx).length > 0
+  }
+  while (state.read(isDue).value) {
+    await state.write((tx) => {
+      if (!isDue(tx)) return
+      tx.deleteTrustSecret(REPLICATION_TOKEN)
+      for (const token of withSecrets(tx).slice(0, TOKENS_PER_COMMIT)) tx.putAclToken(hashedToken(token))
+    })
+  }
+}
+
+/** Delivers the tokens of the members that a rotation has not waited for, because their servers had left. */
+async function deliverToReturned(core: TrustCore, signal: AbortSignal): Promise<void> {
+  const { state, router } = core.dependencies
+  if (runningRotation(core.record())?.Steps?.slice(core.record()?.Rotation?.Done).includes('replication:retire')) return
+  const deliveries = tokenMembers(core.record()).map(async ({ Datacenter }) => {
+    const token = state.read((tx) => undeliveredToken(tx, Datacenter)).value
+    if (token && router.aliveServers(Datacenter).length > 0) await deliverToken(core, Datacenter, token, signal)
+  })
+  await Promise.all(deliveries)
+}
+
+/** Returns the problems with this datacenter's tokens, for `hanse federation status`. */
+export function tokenProblems({
+  datacenter,
+  isPrimary,
+  dependencies: { state },
+}: TrustCore): readonly FederationProblem[] {
+  return state.read((tx) => {
+    const { tokens, methods } = remainingExposed(tx, isPrimary)
+    const exposed = {
+      Code: 'TOKENS_EXPOSED',
+      Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise, which the thief may have read or created`,
+      Hint: 'replace or delete them; to list them, run: hanse federation exposed',
+    }
+    const hasInvited = activeMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
+    const isWeak =
+      isPrimary && hasInvited && tx.aclTokens.all().some(({ Local, SecretID }) => !Local && isGuessable(SecretID))
+    // Reading the status needs less permission than reading tokens, so the token is not named.
+    const guessable = {
+      Code: 'TOKEN_GUESSABLE',
+      Message:
+        'a global token has a short secret, which an invited member could find by testing guesses against its hash',
+      Hint: 'set acl.tokens.initial_management to a random UUID, restart the servers, and delete the old token',
+    }
+    return [...(tokens.length + methods.length > 0 ? [exposed] : []), ...(isWeak ? [guessable] : [])]
+  }).value
+}
