@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream'
 import type { Logger, Metrics } from '#base'
 import type { GossipTiming, TimingProfile } from './pool/timing.ts'
 import type { Coordinate } from './serf/coordinates.ts'
+import type { WanRestrictions } from './wan/restrictions.ts'
 
 /** The gossip pools: `lan` has a datacenter's agents, and `wan` has the servers of all datacenters. */
 export type PoolName = 'lan' | 'wan'
@@ -235,10 +236,12 @@ export interface GossipOptions {
 export interface Gossip {
   readonly lan: GossipPool
   readonly wan?: GossipPool
-  /** Delivers one WAN packet that arrived on the TLS port. */
-  receiveWanPacket(bytes: Uint8Array): void
+  /** Delivers one WAN packet that arrived on the TLS port. `sender` is the datacenter in the peer's certificate. */
+  receiveWanPacket(bytes: Uint8Array, sender?: string): void
   /** Delivers a WAN stream that arrived on the TLS port. The stream is closed after the exchange. */
-  acceptWanStream(stream: Duplex): void
+  acceptWanStream(stream: Duplex, sender?: string): void
+  /** Replaces the restrictions of the WAN pool. */
+  restrictWan(restrictions: WanRestrictions): void
   /**
    * Resolves when the gossip thread has exited. The value is undefined after shutdown(), and is otherwise the reason
    * for the exit. Never rejects.

@@ -99,8 +99,9 @@ class ThreadClient {
     return {
       lan,
       wan,
-      receiveWanPacket: (bytes) => this.#post({ kind: 'wanPacket', bytes: copyForThread(bytes) }),
-      acceptWanStream: (stream: Duplex) => this.#streams.accept(stream),
+      receiveWanPacket: (bytes, sender) => this.#post({ kind: 'wanPacket', bytes: copyForThread(bytes), sender }),
+      acceptWanStream: (stream: Duplex, sender) => this.#streams.accept(stream, sender),
+      restrictWan: (restrictions) => this.#post({ kind: 'restrictWan', restrictions }),
       ended: this.#ended.promise,
       shutdown: () => this.#shutdown(),
     }

@@ -6,6 +6,7 @@ import type { JoinResult, KeyringResult, Member, PoolName, PoolOptions, QueryOpt
 import type { CoreEvent } from './pool/effects.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import type { KeyOperation } from './serf/key-queries.ts'
+import type { WanRestrictions } from './wan/restrictions.ts'
 
 /**
  * The options passed to the gossip thread as `workerData`. They contain encryption keys, so they must never be passed
@@ -66,9 +67,10 @@ export type GatewayStreamMessage =
 
 export type ToThread =
   | { readonly kind: 'request'; readonly id: number; readonly pool: PoolName; readonly request: PoolRequest }
-  | { readonly kind: 'wanPacket'; readonly bytes: Uint8Array }
+  | { readonly kind: 'wanPacket'; readonly bytes: Uint8Array; readonly sender: string | undefined }
+  | { readonly kind: 'restrictWan'; readonly restrictions: WanRestrictions }
   /** An inbound WAN stream has arrived on the TLS port. */
-  | { readonly kind: 'streamOpen'; readonly stream: number }
+  | { readonly kind: 'streamOpen'; readonly stream: number; readonly sender: string | undefined }
   | GatewayStreamMessage
   | { readonly kind: 'shutdown' }
 

@@ -203,11 +203,14 @@ class GossipThread {
         return void this.#request(message)
       case 'wanPacket': {
         const bytes = toBuffer(message.bytes)
-        this.#pools.get('wan')?.step({ kind: 'datagram', bytes, address: '', port: 0 })
+        this.#pools.get('wan')?.step({ kind: 'datagram', bytes, address: '', port: 0, sender: message.sender })
         return
       }
+      case 'restrictWan':
+        this.#pools.get('wan')?.restrict(message.restrictions)
+        return
       case 'streamOpen':
-        this.#acceptGatewayStream(message.stream)
+        this.#acceptGatewayStream(message.stream, message.sender)
         return
       case 'streamData':
         this.#gatewayStreams.get(message.stream)?.receive(message.bytes)
@@ -226,10 +229,10 @@ class GossipThread {
     }
   }
 
-  #acceptGatewayStream(stream: number): void {
+  #acceptGatewayStream(stream: number, sender: string | undefined): void {
     const duplex = this.#openGatewayStream(stream)
     const wan = this.#pools.get('wan')
-    if (wan) void wan.accept(duplex, 'mesh gateway')
+    if (wan) void wan.accept(duplex, 'mesh gateway', sender)
     else duplex.destroy()
   }
 

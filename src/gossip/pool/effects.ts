@@ -18,13 +18,21 @@ export interface Destination {
 /** An input to the core: a clock tick or network activity. */
 export type Input =
   | { readonly kind: 'tick' }
-  | { readonly kind: 'datagram'; readonly bytes: Buffer; readonly address: string; readonly port: number }
+  /** `sender` is the datacenter in the sender's certificate, for a message that came through a mesh gateway. */
+  | {
+      readonly kind: 'datagram'
+      readonly bytes: Buffer
+      readonly address: string
+      readonly port: number
+      readonly sender?: string | undefined
+    }
   /** An inbound stream has delivered its message. The core replies with an `answer` effect. */
   | {
       readonly kind: 'request'
       readonly stream: number
       readonly message: StreamMessage
       readonly address: string
+      readonly sender?: string | undefined
     }
   /** An inbound stream could not be read. */
   | {
@@ -35,7 +43,12 @@ export type Input =
       readonly address: string
     }
   /** The response to an outbound `exchange`. */
-  | { readonly kind: 'answered'; readonly exchange: number; readonly message: StreamMessage }
+  | {
+      readonly kind: 'answered'
+      readonly exchange: number
+      readonly message: StreamMessage
+      readonly sender?: string | undefined
+    }
   | {
       readonly kind: 'failed'
       readonly exchange: number

@@ -15,6 +15,7 @@ import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
 import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
+import type { WanRestrictions } from '../wan/restrictions.ts'
 import { diagnoseEncryptionMismatch, ENCRYPTION_MISMATCH_MESSAGES } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
 import type { StreamProblem } from '../wire/stream.ts'
@@ -78,7 +79,13 @@ export class PoolCore {
 
   /** Handles one input. Invalid network data never throws; it is counted and dropped. */
   step(input: Input, nowMs: number): readonly Effect[] {
-    return this.act(nowMs, () => this.#handle(input))
+    const { restrictions } = this.#serf.swim.context
+    const sender = 'sender' in input ? input.sender : undefined
+    return this.act(nowMs, () => restrictions.handle(sender, () => this.#handle(input)))
+  }
+
+  restrict(restrictions: WanRestrictions): void {
+    this.#serf.restrict(restrictions)
   }
 
   /** Runs a request at a given time and returns the effects. Exceptions from the request propagate. */
@@ -171,6 +178,7 @@ export class PoolCore {
         if (joined > 0 && needsBroadcast) {
           this.#hasJoined = true
           this.#serf.members.broadcastJoin()
+          this.#serf.swim.membership.announceDirectly()
         }
         done({ joined, errors })
         return

@@ -19,6 +19,7 @@ import {
 import type { JoinResult, PoolName } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
 import type { FromThread, PoolReply, PoolRequest } from '../thread-messages.ts'
+import type { WanRestrictions } from '../wan/restrictions.ts'
 import { wanRoute } from '../wan/wan-route.ts'
 import type { PacketLayers } from '../wire/packet.ts'
 import type { Destination, Effect, Input } from './effects.ts'
@@ -99,6 +100,10 @@ export class Pool {
 
   step(input: Input): void {
     this.#run((nowMs) => this.core.step(input, nowMs))
+  }
+
+  restrict(restrictions: WanRestrictions): void {
+    this.#act((core) => core.restrict(restrictions))
   }
 
   #act(request: (core: PoolCore) => void): void {
@@ -190,14 +195,15 @@ export class Pool {
     const outcome = await readMessage(stream, { layers: this.#layers, writer: 'responder', timeoutMs, clock })
     stream.destroy()
     if (this.#stopped) return
-    if ('message' in outcome) return this.step({ kind: 'answered', exchange, message: outcome.message })
+    const sender = direct ? undefined : route.datacenter
+    if ('message' in outcome) return this.step({ kind: 'answered', exchange, message: outcome.message, sender })
     const unreached = direct && (outcome.error.startsWith('connect: ') || outcome.error === 'i/o timeout')
     const error = unreached ? `dial tcp ${formatHostPort(to.address, to.port)}: ${outcome.error}` : outcome.error
     this.step({ kind: 'failed', exchange, error, problem: outcome.problem })
   }
 
-  /** Serves an inbound stream. */
-  async accept(stream: Duplex, address: string): Promise<void> {
+  /** Serves an inbound stream. @param sender - the datacenter in the peer's certificate, if it has presented one */
+  async accept(stream: Duplex, address: string, sender?: string): Promise<void> {
     const id = this.#nextStream++
     const from = networkOf(parseHostPort(address)?.host ?? address)
     this.#streams.set(id, stream)
@@ -215,7 +221,7 @@ export class Pool {
     })
     this.#buffered.hold(stream, 0)
     if (this.#stopped) return
-    if ('message' in outcome) this.step({ kind: 'request', stream: id, message: outcome.message, address })
+    if ('message' in outcome) this.step({ kind: 'request', stream: id, message: outcome.message, address, sender })
     else if (stream.writable && !stream.readableEnded)
       this.step({ kind: 'badRequest', stream: id, address, ...outcome })
     else this.#respond(id, undefined)

@@ -200,7 +200,8 @@ export class MemberTable {
 
   /** @returns whether the intent is new and should be rebroadcast */
   leaveIntent(message: SerfLeave): boolean {
-    const { clock, name, runtime } = this.#context
+    const { clock, name, runtime, swim } = this.#context
+    if (!swim.context.restrictions.believes(message.Node)) return false
     clock.witness(message.LTime)
     const member = this.#members.get(message.Node)
     if (!member) return this.#buffer(message.Node, 'leave', message.LTime)
@@ -237,6 +238,7 @@ export class MemberTable {
 
   /** @returns whether the intent is new and should be rebroadcast */
   joinIntent(message: SerfJoin): boolean {
+    if (!this.#context.swim.context.restrictions.believes(message.Node)) return false
     this.#context.clock.witness(message.LTime)
     const member = this.#members.get(message.Node)
     if (!member) return this.#buffer(message.Node, 'join', message.LTime)
@@ -295,6 +297,11 @@ export class MemberTable {
     for (const [node, intent] of this.#intents) {
       if (runtime.nowMs - intent.atMs > timing.recentIntentMs) this.#intents.delete(node)
     }
+  }
+
+  /** Removes members without telling anyone. */
+  removeWhere(isRemoved: (name: string, tags: Member['tags']) => boolean): void {
+    for (const member of [...this.#members.values()]) if (isRemoved(member.name, member.tags)) this.#erase(member)
   }
 
   #erase(member: SerfMember): void {

@@ -11,6 +11,8 @@ import type { QueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { Destination } from '../pool/effects.ts'
 import { MESSAGE } from '../swim/messages.ts'
+import { MAX_NODES } from '../swim/node-table.ts'
+import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
 import {
   encodeSerf,
@@ -123,6 +125,8 @@ export class Queries {
     this.#pending.set(key, pending)
     this.receive(message)
     queries.add({ message: encoded })
+    const { swim } = this.#context
+    if (swim.context.restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES)
   }
 
   #buildQuery(name: string, payload: Buffer, options: QueryOptions, timeoutMs: number): SerfQuery {

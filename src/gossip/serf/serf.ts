@@ -17,6 +17,7 @@ import type { PushNodeState } from '../swim/messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import { Swim } from '../swim/swim.ts'
 import type { NodeClaim, SwimDelegate, SwimOptions } from '../swim/swim-context.ts'
+import type { WanRestrictions } from '../wan/restrictions.ts'
 import { CoordinateClient, isValidCoordinate } from './coordinates.ts'
 import { handleKeyQuery, isKeyOperation } from './key-queries.ts'
 import { LamportClock } from './lamport.ts'
@@ -42,6 +43,12 @@ import { UserEvents } from './user-events.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const LEFT_STATE = 3
+/** The Serf messages that are about one node, and so can be accepted from a limited datacenter. */
+const SELF_DESCRIBING_MESSAGES: ReadonlySet<number | undefined> = new Set([
+  SERF_MESSAGE.leave,
+  SERF_MESSAGE.join,
+  SERF_MESSAGE.queryResponse,
+])
 
 export interface SerfOptions extends SwimOptions {
   readonly identity: PoolIdentity
@@ -117,12 +124,26 @@ export class Serf implements SwimDelegate {
 
   // Pool admission.
 
+  /** Applies new restrictions, and removes the nodes that they exclude. */
+  restrict(wanted: WanRestrictions): void {
+    const { restrictions } = this.swim.context
+    restrictions.set(wanted)
+    this.swim.membership.removeWhere(({ name, meta }) => restrictions.excludes(name, tagsOf(meta)['dc']))
+    this.members.removeWhere((name, tags) => {
+      if (!restrictions.excludes(name, tags['dc'])) return false
+      this.coordinates.forget(name)
+      this.#runtime.emit({ kind: 'record', line: notAliveLine(name) })
+      return true
+    })
+  }
+
   rejectAlive(claim: NodeClaim): string | undefined {
     const node = checkedNode(claim.name, claim.address, claim.port, claim.meta)
     if (node.name === this.context.name) {
       this.#checkOwnName(node, claim.incarnation)
       return undefined
     }
+    if (!this.swim.context.restrictions.believes(node.name, node.tags['dc'] ?? '')) return 'restricted datacenter'
     return this.#report(this.#checkAllowedNetworks(claim, node) ?? this.#checkMerge([node]))
   }
 
@@ -206,6 +227,11 @@ export class Serf implements SwimDelegate {
   userMessage(bytes: Buffer): void {
     const body = bytes.subarray(1)
     const { intents, events, queries } = this.context
+    const { restrictions } = this.swim.context
+    if (restrictions.isSenderLimited && !SELF_DESCRIBING_MESSAGES.has(bytes[0])) {
+      this.#runtime.count('hanse.gossip.dropped')
+      return
+    }
     switch (bytes[0]) {
       case SERF_MESSAGE.leave:
         if (this.members.leaveIntent(decode(SerfLeave, body))) intents.add({ message: Buffer.from(bytes) })
@@ -219,9 +245,11 @@ export class Serf implements SwimDelegate {
       case SERF_MESSAGE.query:
         if (this.queries.receive(decode(SerfQuery, body))) queries.add({ message: Buffer.from(bytes) })
         return
-      case SERF_MESSAGE.queryResponse:
-        this.queries.response(decode(SerfQueryResponse, body))
+      case SERF_MESSAGE.queryResponse: {
+        const response = decode(SerfQueryResponse, body)
+        if (restrictions.believes(response.From)) this.queries.response(response)
         return
+      }
       case SERF_MESSAGE.relay:
         this.queries.relayed(body)
         return
@@ -272,7 +300,7 @@ export class Serf implements SwimDelegate {
     }
     for (const [Node, LTime] of Object.entries(times)) if (!left.has(Node)) this.members.joinIntent({ LTime, Node })
     if (ignoreOldEvents) this.events.minTime = Math.max(this.events.minTime, state.EventLTime)
-    this.events.replay(state.Events ?? [])
+    if (!this.swim.context.restrictions.isSenderLimited) this.events.replay(state.Events ?? [])
   }
 
   #handleInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined {

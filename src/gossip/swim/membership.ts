@@ -32,9 +32,11 @@ export class Membership {
   leaving = false
   readonly #context: SwimContext
   #incarnation = 0
+  readonly #sendToAll: (message: Buffer) => void
 
-  constructor(context: SwimContext) {
+  constructor(context: SwimContext, sendToAll: (message: Buffer) => void) {
     this.#context = context
+    this.#sendToAll = sendToAll
   }
 
   get local(): NodeRecord | undefined {
@@ -48,12 +50,28 @@ export class Membership {
     const claim = { name, address, port, meta, versions: LOCAL_PROTOCOL_VERSIONS, incarnation: this.#incarnation }
     const me = this.#alive(claim, true)
     if (me) this.#broadcastAlive(me)
+    this.announceDirectly()
+  }
+
+  /** Sends this node's alive message to the other nodes, if gossip alone may not get it to all of them. */
+  announceDirectly(): void {
+    const me = this.local
+    if (me && this.#context.restrictions.needsDirectDelivery) this.#sendToAll(this.aliveMessage(me))
+  }
+
+  /** Forgets nodes without telling anyone. */
+  removeWhere(isRemoved: (node: NodeRecord) => boolean): void {
+    for (const node of this.#context.nodes.all().filter(isRemoved)) {
+      this.#clearSuspicion(node)
+      this.#setState(node, 'left')
+    }
+    this.#context.nodes.removeWhere(isRemoved)
   }
 
   /** @param rebroadcast - whether to rebroadcast the message */
   alive(message: Alive, rebroadcast = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
-    if (address === undefined) return
+    if (address === undefined || !this.#context.restrictions.believes(message.Node)) return
     const claim: NodeClaim = {
       name: message.Node,
       address,
@@ -141,7 +159,7 @@ export class Membership {
   suspect(message: Suspect): void {
     const { nodes, name, runtime, timing, queue } = this.#context
     const node = nodes.get(message.Node)
-    if (!node || message.Incarnation < node.incarnation) return
+    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.believes(node.name)) return
     const broadcast = () =>
       queue.add({ name: node.name, message: encodeMessage(MESSAGE.suspect, Suspect, { ...message }) })
     if (node.suspicion) {
@@ -179,7 +197,7 @@ export class Membership {
   dead(message: Dead, onSent?: () => void): void {
     const { nodes, name, queue, runtime, delegate } = this.#context
     const node = nodes.get(message.Node)
-    if (!node || message.Incarnation < node.incarnation) return
+    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.believes(node.name)) return
     this.#clearSuspicion(node)
     if (isGone(node)) return
     if (node.name === name && !this.leaving) {
@@ -241,6 +259,7 @@ export class Membership {
     me.incarnation = this.#incarnation
     this.#context.awareness.apply(1)
     this.#broadcastAlive(me)
+    this.announceDirectly()
   }
 
   #broadcastAlive(node: NodeRecord): void {

@@ -70,10 +70,10 @@ export class PacketSender {
    * Used for a node's final message. A broadcast alone is not reliable enough: a broadcast goes to only a few random
    * nodes, some of which may be dead, and a node that has left cannot retransmit.
    */
-  sendToAll(message: Buffer): void {
+  sendToAll(message: Buffer, limit = MAX_DIRECT_RECIPIENTS): void {
     const { nodes, name } = this.#context
     const others = nodes.all().filter((node) => node.name !== name && !isGone(node))
-    for (const node of others.slice(0, MAX_DIRECT_RECIPIENTS)) this.send(node, message, { crc: true })
+    for (const node of others.slice(0, limit)) this.send(node, message, { crc: true })
   }
 
   #budgetBytes(): number {

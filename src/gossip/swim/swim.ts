@@ -8,6 +8,7 @@
 import type { Destination } from '../pool/effects.ts'
 import { Exchanges } from '../pool/exchanges.ts'
 import type { CoreRuntime } from '../pool/runtime.ts'
+import { Restrictions } from '../wan/restrictions.ts'
 import { eachMessage } from '../wire/packet.ts'
 import { Awareness } from './awareness.ts'
 import { BroadcastQueue } from './broadcast-queue.ts'
@@ -48,9 +49,10 @@ export class Swim {
       nodes: new NodeTable(runtime.random),
       queue: new BroadcastQueue(() => this.spread()),
       awareness: new Awareness(options.timing.awarenessMaxMultiplier),
+      restrictions: new Restrictions(options.name),
     }
     this.exchanges = new Exchanges(runtime)
-    this.membership = new Membership(this.context)
+    this.membership = new Membership(this.context, (message) => this.sender.sendToAll(message))
     this.sender = new PacketSender(this.context)
     this.pushPull = new PushPuller(this.context, this)
     this.#prober = new Prober(this.context, this)

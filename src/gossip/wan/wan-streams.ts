@@ -25,14 +25,14 @@ export class WanStreams {
     this.#carrier = carrier
   }
 
-  accept(duplex: Duplex): void {
+  accept(duplex: Duplex, sender?: string): void {
     if (this.#streams.size >= MAX_WAN_STREAMS) {
       duplex.destroy()
       return
     }
     const stream = this.#nextAccepted
     this.#nextAccepted += 2
-    this.#post({ kind: 'streamOpen', stream })
+    this.#post({ kind: 'streamOpen', stream, sender })
     this.#attach(stream, duplex)
   }
 
