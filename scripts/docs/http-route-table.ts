@@ -288,6 +288,15 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
   },
   'Federation trust': {
+    'GET /v1/federation/members': [
+      'Lists the members, the rotation and the protections (`hanse federation members`). Only the primary has the reports of the members.',
+      'operator:read',
+    ],
+    'PUT /v1/federation/evict': ['Evicts `Datacenter` (`hanse federation evict`).', 'acl:write and operator:write'],
+    'PUT /v1/federation/leave': [
+      'Retires `Datacenter`, by default the local one (`hanse federation leave`).',
+      'acl:write and operator:write',
+    ],
     'GET /v1/federation/rotation': [
       'Returns the rotation in progress, or the last one. With `?target=` and optionally `&compromised`, also returns the plan for that target.',
       'operator:read; also acl:read with `compromised`',

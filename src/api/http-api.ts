@@ -20,6 +20,7 @@ import { coordinateRoutes } from './routes/coordinate.ts'
 import { discoveryChainRoutes } from './routes/discovery-chain.ts'
 import { eventRoutes } from './routes/event.ts'
 import { federationRoutes } from './routes/federation.ts'
+import { federationMemberRoutes } from './routes/federation-members.ts'
 import { healthRoutes } from './routes/health.ts'
 import { intentionRoutes } from './routes/intentions.ts'
 import { keyringRoutes } from './routes/keyring.ts'
@@ -107,6 +108,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
       ...keyringRoutes(context),
       ...operatorRoutes(context),
       ...peeringRoutes(context),
+      ...federationMemberRoutes(context),
       ...rotationRoutes(context),
       ...snapshotRoutes(context),
       ...troubleshootRoutes(context, agent),

@@ -185,6 +185,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./debug.ts'),
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
+  'federation evict': {
+    summary: 'Ends the access of a compromised or lost datacenter to the federation',
+    load: () => import('./federation/evict.ts'),
+  },
   'federation follow-primary': {
     summary:
       'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
@@ -193,6 +197,14 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   'federation import': {
     summary: 'Generates a secondary datacenter’s configuration from the federation secret',
     load: () => import('./federation/import.ts'),
+  },
+  'federation leave': {
+    summary: 'Removes a secondary datacenter that is being retired from the federation',
+    load: () => import('./federation/leave.ts'),
+  },
+  'federation members': {
+    summary: 'Lists the members of the federation, how they joined, and their certificates',
+    load: () => import('./federation/members.ts'),
   },
   'federation rotate': {
     summary: 'Replaces gossip keys, CAs or replication credentials in all datacenters',

@@ -4,7 +4,7 @@
  * The response may come from another Hanse version or from a Consul agent, so unknown fields are skipped, and missing
  * or null fields are read as empty.
  */
-import { bool, float, int, type Kind, list, map, pointer, string, struct, uint } from '#codec'
+import { bool, float, int, type Kind, list, map, Protection, pointer, string, struct, uint } from '#codec'
 
 /** Wraps a schema so that null, which Go writes for an empty collection, is read as `empty()`. */
 function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
@@ -94,6 +94,7 @@ export const FederationStatus = struct('FederationStatus', {
   Datacenters: listOf(DatacenterStatus),
   Certificates: listOf(CertificateStatus),
   Problems: listOf(Problem),
+  Protections: listOf(Protection),
   ...history,
 })
 export type FederationStatus = ReturnType<typeof FederationStatus.of>

@@ -6,7 +6,7 @@ import { type Clock, formatHostPort, type Logger, type Metrics, type Random } fr
 import type { CertificateExpiry, PrimaryCAClient } from '#ca'
 import { ACLReplicationStatus, type FederationState, FederationStateRequest, type ReportingServer } from '#codec'
 import { type AnyOperation, type Endpoints, federationState } from '#endpoints'
-import type { GossipEvent, GossipPool } from '#gossip'
+import type { Gossip, GossipEvent, GossipPool } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import type { State } from '#state'
 import { startDatacenterReaper } from './gateways/datacenter-reaper.ts'
@@ -23,7 +23,9 @@ import { FederationHistory } from './status/history.ts'
 import type { FederationProblem, FederationStatus } from './status/status.ts'
 import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
 import { addSecretsCheck } from './trust/kubernetes/secrets-check.ts'
-import { TrustCore } from './trust/trust-core.ts'
+import { addMembership } from './trust/members/membership.ts'
+import { currentProtections, lostEvictionProblems } from './trust/members/status.ts'
+import { TrustRuntime } from './trust/trust-runtime.ts'
 import type { LocalServers } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
 import { asServer } from './wan/servers.ts'
@@ -50,6 +52,7 @@ export interface FederationDependencies {
   readonly link: WanLink
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
+  readonly restrictWan: Gossip['restrictWan']
   readonly calls: LocalServers
   readonly state: State
   /** Returns the certificates to report in the federation status, earliest expiry first. */
@@ -80,7 +83,7 @@ export class Federation {
   /** Receives the traffic reports of mesh gateways. */
   readonly trafficOperation: TrafficOperation
   /** The trust record, the members' reports, and the tasks and operations of the trust components. */
-  readonly trust: TrustCore
+  readonly trust: TrustRuntime
   readonly #stops: (() => void)[] = []
   #endpoints: Endpoints | undefined
   #antiEntropy: FederationStateAntiEntropy | undefined
@@ -114,7 +117,7 @@ export class Federation {
       retryFailed,
     })
     this.identity = new PrimaryIdentity(options, dependencies)
-    this.trust = new TrustCore(
+    this.trust = new TrustRuntime(
       { ...options, primary: () => this.#options.primaryDatacenter },
       {
         ...dependencies,
@@ -124,6 +127,7 @@ export class Federation {
         log: dependencies.log.named('trust'),
       },
     )
+    addMembership(this.trust, { gate: link.gate, restrictWan: dependencies.restrictWan })
     addSecretsCheck(this.trust)
     this.#replicators = new Replicators(options, {
       ...dependencies,
@@ -178,7 +182,9 @@ export class Federation {
     const endpoints = this.#endpoints
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
     const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
-    return { ...this.#diagnostics.status(), ...history }
+    const view = this.#diagnostics.status()
+    const Problems = [...view.Problems, ...lostEvictionProblems(this.trust)]
+    return { ...view, ...history, Problems, Protections: currentProtections(this.trust) }
   }
 
   /**

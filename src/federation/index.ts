@@ -18,6 +18,7 @@ export { choosePrimary, type NamedPrimary, storedPrimary } from './trust/effecti
 export { membershipError } from './trust/errors.ts'
 export { secretsCheckOperation, secretsStatusOperation } from './trust/kubernetes/secrets-check.ts'
 export { authorizeMember, memberOperation } from './trust/member-authorization.ts'
+export { listMembers } from './trust/members/list.ts'
 export { connectMeshCa, memberFacts } from './trust/mesh-ca/mesh-identity.ts'
 export type { RotationRun, RotationStep, StagedRotation } from './trust/staged-rotation.ts'
 export {

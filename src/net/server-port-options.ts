@@ -101,6 +101,8 @@ export interface ServerPortOptions {
    * servers of other datacenters do. By default, any certificate from our CA is accepted.
    */
   readonly admits?: (peerNames: readonly string[]) => boolean
+  /** Called for each connection before it is served. Returns a reason to refuse it, and may also close it later. */
+  readonly refusal?: (stream: Duplex, info: ConnectionInfo) => string | undefined
   /**
    * Enables auto-encrypt. If absent, only certificates from the CA in `identity` are accepted, and TLS without a client
    * certificate (protocol byte 7) is refused.

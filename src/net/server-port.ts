@@ -251,6 +251,8 @@ export class ServerPort {
 
   #serve(stream: Socket, protocol: Protocol, info: ConnectionInfo) {
     const { handlers, metrics } = this.#options
+    const refusal = this.#options.refusal?.(stream, info)
+    if (refusal !== undefined) return this.#refuse(stream, refusal, info.peerNames.join(', '))
     if (!this.#admit(stream, info)) return this.#refuse(stream, 'too many connections of this client')
     if (protocol === 'multiplex') {
       metrics?.count('hanse.server_port.accepted', 1, { protocol })

@@ -322,6 +322,19 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     path: 'entrance',
   },
   'GET /v1/internal/ui/gateway-intentions/': { needs: [exit('read'), intentions('read')], path: 'exit' },
+  'GET /v1/federation/members': { needs: [operator('read')], shows: /Members/ },
+  'PUT /v1/federation/evict': {
+    needs: [acl('write'), operator('write')],
+    body: { Datacenter: 'dc9' },
+    shows: /not federated/,
+    status: 400,
+  },
+  'PUT /v1/federation/leave': {
+    needs: [acl('write'), operator('write')],
+    body: { Datacenter: 'dc9' },
+    shows: /not federated/,
+    status: 400,
+  },
   'GET /v1/federation/rotation': { needs: [operator('read')], shows: /not federated/, status: 400 },
   'PUT /v1/federation/rotation': {
     needs: [acl('write'), operator('write')],

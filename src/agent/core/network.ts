@@ -51,7 +51,7 @@ export async function startNetwork(
     { datacenter, primaryDatacenter, domain, primaryGateways },
     { identity, clock, random, log: logSink.logger('agent.server.wan'), metrics },
   )
-  const answering = new ServerPortHandlers()
+  const answering = new ServerPortHandlers(link.gate)
   const drain = new Drain()
   const serverPort = started.add(await listen(options, dependencies, answering, drain), (port) => port.close())
   const { port } = serverPort.address

@@ -11,7 +11,7 @@ import {
   TRUST_BUNDLES_PATH,
   TrustBundles,
 } from '#endpoints'
-import { datacenterOfCertificate, isServerCertificate } from '#federation'
+import { datacenterOfCertificate, isServerCertificate, type WanLink } from '#federation'
 import type { Gossip } from '#gossip'
 import {
   type ConnectionInfo,
@@ -49,6 +49,11 @@ export class ServerPortHandlers {
   gossip: Gossip | undefined
   endpoints: Endpoints | undefined
   state: State | undefined
+  readonly gate: WanLink['gate']
+
+  constructor(gate: WanLink['gate']) {
+    this.gate = gate
+  }
 
   /** Attaches components that are ready to serve. */
   connect({ gossip = this.gossip, endpoints = this.endpoints, state = this.state }: Partial<ServerPortHandlers>): void {
@@ -106,6 +111,10 @@ export async function listen(
       { remote: info.remote, log: limitedLog, memory, ...(maxBodyBytes && { maxBodyBytes }) },
     )
   }
+  const datacenterOf = ({ peerNames }: ConnectionInfo) => datacenterOfCertificate(peerNames, config.domain)
+  // Until the store is open, this server does not know which datacenters were evicted.
+  const wanGossip = () =>
+    parts.gate.isInformed || !config.connect.enableMeshGatewayWanFederation ? parts.gossip : undefined
   const port = new ServerPort({
     memory,
     host: config.listen.server,
@@ -116,6 +125,11 @@ export async function listen(
     // With WAN federation through mesh gateways, only servers connect through the gateways, so the client certificate
     // must have a server's DNS SAN.
     admits: (names) => !config.connect.enableMeshGatewayWanFederation || isServerCertificate(names, config.domain),
+    refusal: (stream, info) => {
+      const datacenter = datacenterOf(info)
+      const isAdmitted = datacenter === undefined || parts.gate.admit(stream, datacenter)
+      return isAdmitted ? undefined : 'datacenter is no longer a member'
+    },
     limits: {
       connectionsPerClient: config.limits.rpcMaxConnsPerClient,
       handshakeTimeoutMs: config.limits.rpcHandshakeTimeoutMs,
@@ -151,11 +165,13 @@ export async function listen(
         if (endpoints) void serveSnapshot(endpoints.snapshots, stream, log, client)
         else stream.destroy()
       },
-      packets: (stream) => {
-        receivePackets(stream, { clock, onPacket: (packet) => parts.gossip?.receiveWanPacket(packet) })
+      packets: (stream, info) => {
+        const sender = datacenterOf(info)
+        receivePackets(stream, { clock, onPacket: (packet) => wanGossip()?.receiveWanPacket(packet, sender) })
       },
-      gossipStream: (stream) => {
-        if (parts.gossip) parts.gossip.acceptWanStream(stream)
+      gossipStream: (stream, info) => {
+        const gossip = wanGossip()
+        if (gossip) gossip.acceptWanStream(stream, datacenterOf(info))
         else stream.destroy()
       },
     },

@@ -10,6 +10,7 @@ import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { changesTable, trafficTable } from './history.ts'
+import { protectionsText } from './protections.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
@@ -151,6 +152,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     trafficTable(status),
     certificates(status),
     changesTable(status),
+    protectionsText(status.Protections),
     rpcErrors(status),
     problems(problemsOf(status)),
   ]
@@ -164,8 +166,8 @@ function isHealthy(status: FederationStatus): boolean {
 export const command: Command = {
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
-datacenter's certificates, and recent changes. For each problem, names the setting involved and how to fix it. Exits with status 1 if
-a datacenter is degraded or unreachable, or if there is any problem.`,
+datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
+to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if there is any problem.`,
   flags: {
     ...CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

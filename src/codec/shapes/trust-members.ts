@@ -1,8 +1,9 @@
 /**
- * Schemas of the RPCs that replicate the trust record and collect the members' reports.
+ * Schemas of federation membership: replicating the trust record, reporting, listing members and removing one.
  */
-import { pointer, string, struct, uint } from '../schema/schema.ts'
-import { FederationTrust, MemberReport } from './trust.ts'
+import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
+import { queryMeta } from './common.ts'
+import { FederationTrust, MemberReport, Rotation, RotationWait } from './trust.ts'
 
 /** The fields with which a member authenticates in the primary, together with its server certificate. */
 export const memberRequest = {
@@ -30,3 +31,80 @@ export type TrustRecordReply = ReturnType<typeof TrustRecordReply.of>
 
 export const MemberReportRequest = struct('MemberReportRequest', { ...memberRequest, Report: MemberReport })
 export type MemberReportRequest = ReturnType<typeof MemberReportRequest.of>
+
+/** The body of `PUT /v1/federation/evict` and `PUT /v1/federation/leave`. */
+export const RemoveMemberBody = struct('RemoveMemberBody', { Datacenter: string })
+
+/** Ends the membership of the datacenter `Member`. */
+export const RemoveMemberRequest = struct('RemoveMemberRequest', { Datacenter: string, Token: string, Member: string })
+export type RemoveMemberRequest = ReturnType<typeof RemoveMemberRequest.of>
+
+export const RemovedMember = struct('RemovedMember', {
+  Datacenter: string,
+  /** "evicted" or "left". */
+  Status: string,
+  /** Whether the datacenter already had this status. */
+  Repeated: bool,
+  /** What has stopped working, as noun phrases. */
+  Revoked: list(string),
+  /** The members that have not applied the change. */
+  NotApplied: list(RotationWait),
+  /** What the operator still has to do, as sentences. */
+  Remaining: list(string),
+})
+export type RemovedMember = ReturnType<typeof RemovedMember.of>
+
+/** A protection that the federation has, or could have. */
+export const Protection = struct('Protection', {
+  Name: string,
+  Description: string,
+  InEffect: bool,
+  PreventedBy: list(RotationWait),
+  /** How to put the protection into effect; empty if it is in effect. */
+  Remedy: string,
+})
+export type Protection = ReturnType<typeof Protection.of>
+
+/** A summary of a member's latest report. */
+export const MemberReportSummary = struct('MemberReportSummary', {
+  /** "current", "behind", "unsupported" or "unknown" (outside the primary); empty for a former member. */
+  State: string,
+  Reason: string,
+  /** The CA and the expiry of the server certificate that expires first. */
+  ServerCAID: string,
+  CertificateNotAfter: time,
+  SigningSubject: string,
+  StaleSecrets: list(string),
+})
+export type MemberReportSummary = ReturnType<typeof MemberReportSummary.of>
+
+/** A member as operators see it, without hashes and certificates. */
+export const MemberSummary = struct('MemberSummary', {
+  Datacenter: string,
+  ID: string,
+  Status: string,
+  JoinedBy: string,
+  JoinedAt: time,
+  EndedAt: time,
+  Absent: bool,
+  Lost: bool,
+  HeldSecret: bool,
+  ConfigWritePrefixes: list(string),
+  Issuers: list(struct('IssuerSummary', { Subject: string, RootID: string, NotAfter: time, Released: bool })),
+  Report: MemberReportSummary,
+})
+export type MemberSummary = ReturnType<typeof MemberSummary.of>
+
+/** The response of `GET /v1/federation/members`. `Primary` is empty while the datacenter has no trust record. */
+export const FederationMembers = struct('FederationMembers', {
+  Primary: string,
+  Epoch: uint,
+  Version: uint,
+  IssuerBinding: string,
+  Rotation: pointer(Rotation),
+  ServerCAs: list(struct('ServerCASummary', { ID: string, Source: string, Active: bool, NotAfter: time })),
+  Members: list(MemberSummary),
+  Protections: list(Protection),
+  ...queryMeta,
+})
+export type FederationMembers = ReturnType<typeof FederationMembers.of>

@@ -48,6 +48,8 @@ export const FederationMember = struct('FederationMember', {
   EndedAt: time,
   /** Whether all of an active member's servers have left gossip. The member may return, and no change waits for it. */
   Absent: bool,
+  /** Why the member cannot take part in federation trust, such as a server that runs Consul; empty if it can. */
+  Unsupported: string,
   /** Whether the member is a former primary that was replaced after its loss, and has not reported since. */
   Lost: bool,
   /** Whether the datacenter has ever held the federation secret, which is also true after a conversion. */

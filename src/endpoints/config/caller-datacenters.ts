@@ -8,6 +8,7 @@
  * changed or deleted.
  */
 import { foldCase } from '#base'
+import { activeMember } from '#ca'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
@@ -67,7 +68,11 @@ export function requireEnforceableIntentions(
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
   const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
-  const datacenters = () => tx.federationStates.all().map(({ Datacenter }) => Datacenter)
+  // A lost primary may never be seen again, and its release supports both features.
+  const datacenters = () =>
+    tx.federationStates
+      .all()
+      .flatMap(({ Datacenter }) => (activeMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter]))
   rejectIfUnsupported({ callers: added?.[1], intention: addedNamespaceWildcard(entry, before) }, (feature) =>
     callerDatacenters(datacenters(), feature),
   )

@@ -4,6 +4,7 @@
  *
  * Source: docs/protocol/federation.md §5.
  */
+import { activeMember, isFormerMember } from '#ca'
 import {
   bool,
   DatacenterIndexedCheckServiceNodes,
@@ -12,6 +13,7 @@ import {
   FederationStateQuery,
   FederationStateRequest,
   FederationStateResponse,
+  type FederationTrust,
   IndexedFederationStates,
   type ReportingServer,
   ZERO_TIME,
@@ -40,12 +42,20 @@ export const apply = writeOperation({
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
     await context.state.write((tx) => {
+      rejectDepartedDatacenter(tx.federationTrust(), State.Datacenter, alive)
       rejectDuplicateDatacenter(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
       tx.putFederationState({ ...State, UpdatedAt, PrimaryModifyIndex: 0 })
     })
     return true
   },
 })
+
+/** A server that is leaving still runs for some seconds, and would publish its deleted state again. */
+function rejectDepartedDatacenter(trust: FederationTrust | undefined, name: string, alive: readonly string[]): void {
+  const refused = (reason: string) => invalid(`Cannot write the federation state of "${name}": ${reason}`)
+  if (isFormerMember(trust, name)) throw refused('it is no longer a member of the federation')
+  if (activeMember(trust, name)?.Absent && alive.length === 0) throw refused('its servers have left the WAN pool')
+}
 
 /**
  * Rejects a federation state from a datacenter whose name is already used by another datacenter, because the write

@@ -9,6 +9,7 @@
 import type { Duplex } from 'node:stream'
 import { formatHostPort, type Random } from '#base'
 import { dialTls, isLocalLimitError, netError, type TlsIdentity } from '#net'
+import type { DatacenterGate } from '../wan/datacenter-gate.ts'
 import type { GatewayLocator } from './gateway-locator.ts'
 import { isConnectFailure, type Reachability } from './reachability.ts'
 
@@ -28,6 +29,7 @@ export interface RemoteServer {
 export interface DialerDependencies {
   readonly locator: GatewayLocator
   readonly reachability: Reachability
+  readonly gate: DatacenterGate
   readonly random: Random
   /** Returns this server's TLS identity; undefined while no certificate is configured. */
   readonly identity: () => TlsIdentity | undefined
@@ -83,7 +85,8 @@ export class RemoteDialer {
    * @throws REMOTE_DC_UNREACHABLE with the gateways tried and the last error; DIAL_EXHAUSTED
    */
   async dial(server: RemoteServer, alpn: string, signal?: AbortSignal, halfOpen = false): Promise<Duplex> {
-    const { locator, reachability, random, identity } = this.#dependencies
+    const { locator, reachability, random, identity, gate } = this.#dependencies
+    if (gate.refuses(server.datacenter)) throw netError('NO_PATH_TO_DATACENTER', server)
     const own = identity()
     if (!own) throw this.unreachable(server.datacenter, [], 'this server has no certificate configured')
     const outcomeOf = (address: string) => reachability.route(server.datacenter, address)
@@ -96,6 +99,8 @@ export class RemoteDialer {
       try {
         const stream = await this.#connect(server, { host, port }, { alpn, identity: own, halfOpen, signal })
         reachability.gatewaySucceeded(server.datacenter, address)
+        // The datacenter may have been evicted during the handshake.
+        if (!gate.admit(stream, server.datacenter)) stream.destroy()
         return stream
       } catch (error) {
         // An abort or a local resource limit is not a failure of the gateway or the datacenter.

@@ -3,6 +3,7 @@
  * policies, roles and tokens. All use the replication token.
  */
 import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
+import { isFormerMember } from '#ca'
 import {
   type ACLReplicationStatus,
   CONFIG_ENTRY_KINDS,
@@ -126,7 +127,12 @@ export class Replicators {
       replicatedFederationStates(state, async (minIndex, round) => {
         requireFederationStates()
         const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
-        return toPrimaryList(reply, reply.States)
+        // The primary may have forgotten an eviction that this datacenter has kept (trust/replica.ts).
+        const trust = state.read((tx) => tx.federationTrust()).value
+        return toPrimaryList(
+          reply,
+          reply.States?.filter(({ Datacenter }) => !isFormerMember(trust, Datacenter)) ?? null,
+        )
       }),
     )
     replicate(

@@ -3,6 +3,7 @@
  * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
+import type { Protection } from '#codec'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
 export type DatacenterState = 'ok' | 'degraded' | 'unreachable'
@@ -102,7 +103,10 @@ export interface History {
 }
 
 /** The queried server's view of the federation, plus its leader's history. */
-export interface FederationStatus extends FederationView, History {}
+export interface FederationStatus extends FederationView, History {
+  /** Empty outside a federation through mesh gateways. */
+  readonly Protections: readonly Protection[]
+}
 
 /** One server's view of the federation at one point in time. */
 export interface FederationView {

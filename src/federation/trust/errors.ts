@@ -28,6 +28,23 @@ export const membershipError = errorTable({
       `Permission denied: datacenter "${datacenter}" ${reason}`,
     hint: () => 'to list the members, run in the primary: hanse federation members',
   },
+  MEMBER_UNKNOWN: {
+    status: 404,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot remove datacenter ${JSON.stringify(datacenter)}: the federation has no such member`,
+    hint: () => 'to list the members, run: hanse federation members',
+  },
+  REMOVE_PRIMARY: {
+    status: 400,
+    message: ({ datacenter }: { datacenter: string }) => `Cannot remove datacenter "${datacenter}": it is the primary`,
+    hint: () => 'first make another datacenter the primary, by running there: hanse federation promote',
+  },
+  EVICT_OWN_DATACENTER: {
+    status: 400,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot evict datacenter "${datacenter}" through one of its own servers`,
+    hint: () => 'point -http-addr at another datacenter, or run: hanse federation leave',
+  },
   MEMBER_REPORT_INVALID: {
     status: 400,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>

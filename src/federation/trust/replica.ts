@@ -7,6 +7,10 @@
  */
 import { activeMember, isFormerMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
+import type { ReadTx, WriteTx } from '#state'
+
+/** The trust secret in which a secondary lists the evictions that the primary has forgotten. */
+const LOST_EVICTIONS = 'lost-evictions'
 
 export interface Replica {
   readonly trust: FederationTrust
@@ -49,4 +53,14 @@ export function replicaOf(stored: FederationTrust | undefined, received: Federat
     ({ Datacenter, Status }) => Status !== 'active' || !names.has(Datacenter),
   )
   return { trust: { ...received, Members: [...others, ...forgotten] }, lostEvictions: [...names] }
+}
+
+export function putReplica(tx: WriteTx, { trust, lostEvictions }: Replica): void {
+  tx.putFederationTrust(trust)
+  if (lostEvictions.length === 0) tx.deleteTrustSecret(LOST_EVICTIONS)
+  else tx.putTrustSecret(LOST_EVICTIONS, lostEvictions.join())
+}
+
+export function lostEvictionsOf(tx: ReadTx): readonly string[] {
+  return tx.trustSecrets.get(LOST_EVICTIONS)?.split(',') ?? []
 }

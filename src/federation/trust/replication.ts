@@ -6,21 +6,18 @@ import type { PrimaryIdentity } from '../replication/primary-identity.ts'
 import { membershipError } from './errors.ts'
 import { reconcile } from './reconcile.ts'
 import { RECORD_WAIT_MS } from './record-operations.ts'
-import { refusalOf, replicaOf } from './replica.ts'
+import { putReplica, refusalOf, replicaOf } from './replica.ts'
 import type { TrustCore } from './trust-core.ts'
 
 /** Time for the round trip, in addition to the time for which the primary holds the request. */
 const ROUND_TRIP_MS = 10_000
 
-/**
- * @param onReplicated - receives the evictions that the primary has forgotten
- * @returns a function that retries immediately after a failure
- */
+/** @returns a function that retries immediately after a failure */
 export function replicateTrust(
   core: TrustCore,
   identity: Pick<PrimaryIdentity, 'confirm'>,
   signal: AbortSignal,
-  onReplicated: (lostEvictions: readonly string[]) => void,
+  onReplicated: () => void,
 ): () => void {
   const { state } = core.dependencies
   let digest = ''
@@ -36,17 +33,15 @@ export function replicateTrust(
     const { Trust, Digest } = await core.callPrimary(core.recordOperation, args, options)
     if (Trust !== null && Digest !== digest) {
       await identity.confirm(core.endpoints, options.signal)
-      const { value } = await state.write((tx) => {
+      await state.write((tx) => {
         options.signal.throwIfAborted()
         const stored = tx.federationTrust()
         const reason = refusalOf(stored, Trust, primary)
         if (reason !== undefined) throw membershipError('TRUST_RECORD_REFUSED', { datacenter: primary, reason })
-        const replica = replicaOf(stored, { ...Trust, CreateIndex: 0, ModifyIndex: 0 }, core.datacenter)
-        tx.putFederationTrust(replica.trust)
-        return replica.lostEvictions
+        putReplica(tx, replicaOf(stored, { ...Trust, CreateIndex: 0, ModifyIndex: 0 }, core.datacenter))
       })
       digest = Digest
-      onReplicated(value)
+      onReplicated()
     }
     wake()
   }

@@ -8,21 +8,18 @@ import type { AnyOperation, CallOperation } from '#endpoints'
 import { asServer, type ServerMember } from '../wan/servers.ts'
 import { reconcile, watchState } from './reconcile.ts'
 import { reportOperation } from './record-operations.ts'
-import type { TrustCore } from './trust-core.ts'
+import { lostEvictionsOf } from './replica.ts'
+import type { ReportSource, TrustCore } from './trust-core.ts'
 
 const SERVER_TIMEOUT_MS = 2_000
 /** An unchanged report is sent again after this time, in case the primary has lost it. */
 const RESEND_MS = 20_000
-
-/** Supplies some fields of this server's report. */
-export type ReportSource = () => Partial<ServerTrustReport>
 
 export class Reporter {
   /** Supplies `StaleSecrets` on the leader. */
   staleSecrets: () => readonly string[] = () => []
   readonly #core: TrustCore
   readonly #sources: ReportSource[] = []
-  #lostEvictions: readonly string[] = []
   #sent: { readonly bytes: Buffer; readonly atMs: number } | undefined
   /** Set while this server is the leader. */
   #gather: (() => void) | undefined
@@ -73,8 +70,7 @@ export class Reporter {
   }
 
   /** Sends the report again, because the primary has sent a new record and may have been restored. */
-  replicated(lostEvictions: readonly string[]): void {
-    this.#lostEvictions = lostEvictions
+  replicated(): void {
     this.#sent = undefined
     this.changed()
   }
@@ -151,7 +147,7 @@ export class Reporter {
       Servers: reports.flatMap((report) => report ?? []),
       Unreported: unreported.map(({ node }) => node),
       StaleSecrets: this.staleSecrets(),
-      LostEvictions: core.isPrimary ? [] : this.#lostEvictions,
+      LostEvictions: core.isPrimary ? [] : state.read(lostEvictionsOf).value,
     })
     signal.throwIfAborted()
     const bytes = encode(MemberReport, Report)

@@ -9,6 +9,7 @@ import type { TlsIdentity } from '#net'
 import { RemoteDialer } from '../gateways/dialer.ts'
 import { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { Reachability } from '../gateways/reachability.ts'
+import { DatacenterGate } from './datacenter-gate.ts'
 import { GatewayWanCarrier } from './wan-carrier.ts'
 
 export interface WanLinkOptions {
@@ -31,6 +32,7 @@ export interface WanLinkDependencies {
 export interface WanLink {
   readonly locator: GatewayLocator
   readonly reachability: Reachability
+  readonly gate: DatacenterGate
   readonly dialer: RemoteDialer
   readonly carrier: GatewayWanCarrier
 }
@@ -40,6 +42,7 @@ export function createWanLink(options: WanLinkOptions, dependencies: WanLinkDepe
   const { datacenter, primaryDatacenter, domain, primaryGateways } = options
   const locator = new GatewayLocator({ datacenter, primaryDatacenter, configured: primaryGateways })
   const reachability = new Reachability(dependencies.clock)
-  const dialer = new RemoteDialer({ domain, primaryDatacenter }, { ...dependencies, locator, reachability })
-  return { locator, reachability, dialer, carrier: new GatewayWanCarrier({ ...dependencies, dialer }) }
+  const gate = new DatacenterGate(dependencies.clock)
+  const dialer = new RemoteDialer({ domain, primaryDatacenter }, { ...dependencies, locator, reachability, gate })
+  return { locator, reachability, gate, dialer, carrier: new GatewayWanCarrier({ ...dependencies, dialer }) }
 }

@@ -1,0 +1,51 @@
+/**
+ * /v1/federation/members, /v1/federation/evict and /v1/federation/leave: lists the members, and removes one.
+ */
+import { DCSpecificRequest, FederationMembers, RemovedMember, RemoveMemberBody, RemoveMemberRequest } from '#codec'
+import { listMembers } from '#federation'
+import { apiError } from '../errors.ts'
+import { asJson } from '../http/read-plan.ts'
+import { decodeBody } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { call, type Handler, type Route } from '../http/route.ts'
+import { type RouteContext, readRoute } from './read-route.ts'
+
+/** The body has only the name of a datacenter. */
+const MAX_BODY_BYTES = 1024
+
+export function federationMemberRoutes(context: RouteContext): Route[] {
+  const list = readRoute(context, {
+    operation: listMembers,
+    format: 'federation-members',
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: (reply) => asJson(() => FederationMembers.toJson(reply)),
+  })
+  const leave = removeHandler(context, 'Federation.Leave', context.endpoints.datacenter)
+  return [
+    { pattern: '/v1/federation/members', methods: { GET: list }, rejectsParams: 'nothing' },
+    {
+      pattern: '/v1/federation/evict',
+      methods: { PUT: removeHandler(context, 'Federation.Evict', '') },
+      rejectsParams: 'nothing',
+    },
+    { pattern: '/v1/federation/leave', methods: { PUT: leave }, rejectsParams: 'nothing' },
+  ]
+}
+
+/** @param byDefault - the datacenter to remove if the body names none */
+function removeHandler({ endpoints }: RouteContext, name: string, byDefault: string): Handler {
+  return call(async (request) => {
+    const body = await request.body(MAX_BODY_BYTES)
+    const names = { type: 'structs.RemoveMemberBody', path: '' }
+    const Member = (body.length === 0 ? '' : decodeBody(RemoveMemberBody, body, names).Datacenter) || byDefault
+    if (Member === '') throw apiError('BAD_PARAMETER', { text: 'Missing Datacenter in the request body' })
+    // Otherwise `?dc=dc3` would remove the datacenter of the agent.
+    if (request.datacenter !== '' && request.datacenter !== endpoints.datacenter) {
+      throw apiError('BAD_PARAMETER', { text: 'Invalid parameter ?dc: name the datacenter in the request body' })
+    }
+    const operation = [...endpoints.operations].find((each) => each.name === name)
+    if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
+    const removed = (await endpoints.call(operation, RemoveMemberRequest.of({ Member }), request)) as RemovedMember
+    return jsonResponse(RemovedMember.toJson(removed), request.pretty)
+  })
+}

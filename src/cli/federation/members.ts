@@ -1,0 +1,97 @@
+/**
+ * `hanse federation members`: lists the datacenters that are or were members, how they joined, and their certificates.
+ */
+import type { ApiResource } from '#client'
+import { FederationMembers, goJson, type MemberSummary, ZERO_TIME } from '#codec'
+import { type AgentApi, withAgent } from '../agent-api.ts'
+import { CLIENT_FLAGS } from '../api-flags.ts'
+import { columns } from '../columns.ts'
+import type { Command } from '../command.ts'
+import { cliError } from '../errors.ts'
+import { protectionsText } from './protections.ts'
+
+const ERROR_PREFIX = 'Error listing federation members'
+const MEMBERS: ApiResource<FederationMembers> = { path: '/v1/federation/members', kind: FederationMembers }
+const EMPTY_CELL = '-'
+const CA_ID_SHOWN = 12
+
+const dateOf = (time: string): string => (time === ZERO_TIME ? EMPTY_CELL : time.slice(0, 'YYYY-MM-DD'.length))
+
+function statusOf({ Datacenter, Status, Absent, Lost, EndedAt }: MemberSummary, primary: string): string {
+  if (Status !== 'active') return `${Status} ${dateOf(EndedAt)}`
+  if (Absent || Lost) return Lost ? 'lost' : 'absent'
+  return Datacenter === primary ? 'primary' : 'secondary'
+}
+
+function membersTable({ Members, Primary }: FederationMembers): string {
+  const rows = (Members ?? []).map((member) => {
+    const { Datacenter, JoinedBy, JoinedAt, HeldSecret, Issuers, Report } = member
+    return [
+      Datacenter,
+      statusOf(member, Primary),
+      `${JoinedBy}${HeldSecret && JoinedBy !== 'secret' ? ' (converted)' : ''}`,
+      dateOf(JoinedAt),
+      Report.ServerCAID.slice(0, CA_ID_SHOWN) || EMPTY_CELL,
+      dateOf(Report.CertificateNotAfter),
+      (Issuers ?? []).map(({ Subject }) => Subject).join(' ') || EMPTY_CELL,
+      Report.Reason === '' ? Report.State || EMPTY_CELL : `${Report.State}: ${Report.Reason}`,
+    ]
+  })
+  const head = ['Datacenter', 'Status', 'Joined By', 'Joined', 'Server CA', 'Certificate Ends', 'Issuers', 'Report']
+  return columns([head, ...rows])
+}
+
+function serverCaTable({ ServerCAs }: FederationMembers): string {
+  if (!ServerCAs?.length) return ''
+  const rows = ServerCAs.map(({ ID, Source, Active, NotAfter }) => [
+    ID.slice(0, CA_ID_SHOWN),
+    Source,
+    Active ? 'issuing' : 'trusted',
+    dateOf(NotAfter),
+  ])
+  return columns([['Server CA', 'Source', 'Use', 'Ends'], ...rows])
+}
+
+function rotationText({ Rotation }: FederationMembers): string {
+  if (Rotation === null || Rotation.FinishedAt !== ZERO_TIME) return ''
+  const steps = Rotation.Steps ?? []
+  return [
+    `Rotation in progress: step ${Rotation.Done + 1} of ${steps.length}, ${steps[Rotation.Done]}`,
+    ...(Rotation.WaitingFor ?? []).map(({ Datacenter, Reason }) => `  waiting for ${Datacenter}: ${Reason}`),
+  ].join('\n')
+}
+
+/** Prefers the primary's list, which has the reports. The local replica serves a local token and an outage. */
+async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
+  const local = await agent.get(ERROR_PREFIX, MEMBERS)
+  if (local.Primary === '') {
+    throw cliError('REQUEST_FAILED', {
+      doing: ERROR_PREFIX,
+      reason: 'this datacenter has no list of members',
+      hint: 'the list needs federation through mesh gateways, and a primary that runs this release of Hanse; run: hanse federation status',
+    })
+  }
+  if (!local.Members?.some(({ Report }) => Report.State === 'unknown')) return local
+  return await agent.get(ERROR_PREFIX, MEMBERS, { dc: local.Primary }).catch(() => local)
+}
+
+export const command: Command = {
+  name: 'federation members',
+  help: `Lists the datacenters that are or were members of the federation: how each joined, its server certificate, the issuers of its
+service certificates, and whether it has applied the primary's latest change. Also shows a rotation in progress and the protections
+that are in effect. If the primary cannot be queried, shows the local copy of the list, in which reports are "unknown".`,
+  flags: {
+    ...CLIENT_FLAGS,
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+  },
+  run(context) {
+    const format = context.flags.choice('format', ['pretty', 'json'])
+    return withAgent(context, async (agent) => {
+      const list = await fetchMembers(agent)
+      const blocks = [membersTable(list), serverCaTable(list), rotationText(list), protectionsText(list.Protections)]
+      const pretty = blocks.filter((block) => block !== '').join('\n\n')
+      context.print(format === 'json' ? goJson(FederationMembers.toJson(list), { indent: '    ' }) : pretty)
+      return 0
+    })
+  },
+}

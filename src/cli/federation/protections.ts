@@ -1,0 +1,24 @@
+/**
+ * Renders the federation's protections, for `hanse federation status` and `hanse federation members`.
+ */
+import type { Protection } from '#codec'
+
+/** A large federation may have hundreds of datacenters that prevent a protection. */
+const MAX_DATACENTERS_SHOWN = 5
+
+export function protectionsText(protections: readonly Protection[] | null): string {
+  if (!protections?.length) return ''
+  const lines = protections.flatMap(({ Name, Description, InEffect, PreventedBy, Remedy }) => {
+    const preventing = PreventedBy ?? []
+    const more = preventing.length - MAX_DATACENTERS_SHOWN
+    return [
+      `  ${Name}: ${InEffect ? 'in effect' : 'not in effect'} (${Description})`,
+      ...preventing
+        .slice(0, MAX_DATACENTERS_SHOWN)
+        .map((each) => `    prevented by ${each.Datacenter}: ${each.Reason}`),
+      ...(more > 0 ? [`    and by ${more} more`] : []),
+      ...(Remedy === '' ? [] : [`    to enable it, ${Remedy}`]),
+    ]
+  })
+  return ['Protections:', ...lines].join('\n')
+}

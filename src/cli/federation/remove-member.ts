@@ -1,0 +1,50 @@
+/**
+ * What `hanse federation evict` and `hanse federation leave` share: their flags, the request and the output.
+ */
+import { goJson, RemovedMember } from '#codec'
+import type { AgentApi } from '../agent-api.ts'
+import { CLIENT_FLAGS } from '../api-flags.ts'
+import type { CommandContext } from '../command.ts'
+import { confirm } from '../confirm.ts'
+
+export const REMOVAL_FLAGS = {
+  ...CLIENT_FLAGS,
+  'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation at a terminal' },
+  format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+} as const
+
+function section(title: string, lines: readonly string[] | null): readonly string[] {
+  return lines?.length ? [[`${title}:`, ...lines.map((line) => `  - ${line}`)].join('\n')] : []
+}
+
+function pretty({ Datacenter, Status, Repeated, Revoked, NotApplied, Remaining }: RemovedMember): string {
+  const evicted = Repeated ? 'was already evicted' : 'is evicted'
+  const left = Repeated ? 'has already left the federation' : 'has left the federation'
+  const waits = (NotApplied ?? []).map(({ Datacenter: name, Reason }) => `${name}: ${Reason}`)
+  return [
+    `Datacenter "${Datacenter}" ${Status === 'left' ? left : evicted}.`,
+    ...section('Revoked', Revoked),
+    ...(waits.length === 0 ? ['All members have applied the change.'] : section('Not applied yet in', waits)),
+    ...section('Remaining', Remaining),
+  ].join('\n\n')
+}
+
+export async function removeMember(
+  context: CommandContext,
+  agent: AgentApi,
+  verb: 'evict' | 'leave',
+  Datacenter: string,
+): Promise<number> {
+  const format = context.flags.choice('format', ['pretty', 'json'])
+  const question = `Remove datacenter "${Datacenter}" from the federation? Only an invitation can bring it back.`
+  if (!(await confirm(context, question))) return 1
+  const doing = verb === 'evict' ? 'Error evicting datacenter' : 'Error leaving federation'
+  const removed = await agent.write(
+    doing,
+    'PUT',
+    { path: `/v1/federation/${verb}`, kind: RemovedMember },
+    { Datacenter },
+  )
+  context.print(format === 'json' ? goJson(RemovedMember.toJson(removed), { indent: '    ' }) : pretty(removed))
+  return 0
+}

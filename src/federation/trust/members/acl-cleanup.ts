@@ -1,0 +1,143 @@
+/**
+ * Deletes, in the primary, the ACL objects of a datacenter that is no longer a member.
+ *
+ * Objects are deleted before the objects that they link to, so a cleanup that is interrupted can run again.
+ */
+import { ANONYMOUS_ACCESSOR } from '#acl'
+import { activeMembers } from '#ca'
+import type { ACLRole, FederationMember } from '#codec'
+import type { CallContext } from '#endpoints'
+import type { ReadTx, WriteTx } from '#state'
+
+/** The controller of a secondary creates this auth method in the primary (kubernetes/controller/acl-objects.ts). */
+const AUTH_METHOD_PREFIX = 'consul-k8s-component-auth-method-'
+const DELETIONS_PER_COMMIT = 32
+const MAX_NAMES_SHOWN = 5
+
+export interface Cleanup {
+  readonly revoked: readonly string[]
+  readonly remaining: readonly string[]
+}
+
+const REPLACE_TOKEN = 'To replace it, run: hanse federation rotate replication'
+
+/**
+ * Deletes the replication tokens that a datacenter has presented, unless a remaining member may need them. Runs in the
+ * transaction that ends the membership.
+ *
+ * @param caller - the accessor ID of the operator's token
+ */
+export function deleteReplicationTokens(tx: WriteTx, ended: readonly FederationMember[], caller: string): Cleanup {
+  const trust = tx.federationTrust()
+  const users = activeMembers(trust).filter(
+    ({ Datacenter, JoinedBy }) => Datacenter !== trust?.Primary && JoinedBy !== 'invitation',
+  )
+  const accessors = new Set(ended.flatMap(({ ReplicationAccessors }) => ReplicationAccessors ?? []))
+  const revoked: string[] = []
+  const remaining: string[] = []
+  if (accessors.size === 0 && ended.some(({ HeldSecret }) => HeldSecret)) {
+    remaining.push(
+      `Its replication token is still valid, because the primary does not know which one it is. ${REPLACE_TOKEN}`,
+    )
+  }
+  for (const accessor of accessors) {
+    if (accessor === ANONYMOUS_ACCESSOR || tx.aclTokens.get(accessor) === undefined) continue
+    // The federation secret gives every secondary the same token, so a member whose token is unknown probably has it.
+    const sharing = users.filter(({ ReplicationAccessors: known }) => !known?.length || known.includes(accessor))
+    const kept = `Its replication token ${accessor} is still valid, because`
+    if (sharing.length > 0) {
+      remaining.push(
+        `${kept} it may be in use in ${listOf(sharing.map(({ Datacenter }) => Datacenter))}. ${REPLACE_TOKEN}`,
+      )
+    } else if (accessor === caller) {
+      remaining.push(`${kept} this command used it. Run the command again with another token.`)
+    } else {
+      tx.deleteAclToken(accessor)
+      revoked.push(`replication token ${accessor}`)
+    }
+  }
+  return { revoked, remaining }
+}
+
+function listOf(names: readonly string[]): string {
+  const more = names.length - MAX_NAMES_SHOWN
+  return `${names.slice(0, MAX_NAMES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}
+
+type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
+
+/** Returns the datacenters in which each link applies; an empty list means all. Deleted policies are left out. */
+function scopesOf(tx: ReadTx, links: Links): readonly (readonly string[])[] {
+  const policies = (links.Policies ?? []).flatMap(({ ID }) => tx.aclPolicies.get(ID) ?? [])
+  return [
+    ...[...policies, ...(links.ServiceIdentities ?? []), ...(links.TemplatedPolicies ?? [])].map(
+      ({ Datacenters }) => Datacenters ?? [],
+    ),
+    ...(links.NodeIdentities ?? []).map(({ Datacenter }) => [Datacenter]),
+  ]
+}
+
+/** An object to delete, as it is named to the operator. */
+interface Deletion {
+  readonly name: string
+  run(tx: WriteTx): unknown
+}
+
+async function deleteAll(state: CallContext['state'], find: (tx: ReadTx) => readonly Deletion[]): Promise<string[]> {
+  const names: string[] = []
+  for (;;) {
+    const { value: batch } = await state.write((tx) => {
+      const some = find(tx).slice(0, DELETIONS_PER_COMMIT)
+      for (const { run } of some) run(tx)
+      return some.map(({ name }) => name)
+    })
+    names.push(...batch)
+    if (batch.length < DELETIONS_PER_COMMIT) return names
+  }
+}
+
+/**
+ * Deletes a datacenter's auth method with its tokens, and the tokens, roles and policies that apply only in that
+ * datacenter.
+ *
+ * @returns what was deleted, as noun phrases
+ */
+export async function deleteAclObjects(
+  { state, permissions }: CallContext,
+  datacenter: string,
+): Promise<readonly string[]> {
+  const isOnlyThere = (scopes: readonly (readonly string[])[]) =>
+    scopes.length > 0 && scopes.every((scope) => scope.length > 0 && scope.every((name) => name === datacenter))
+  const method = `${AUTH_METHOD_PREFIX}${datacenter}`
+  // The auth method goes first, so that no login can add a token afterwards.
+  const { value: hadMethod } = await state.write((tx) => tx.deleteAclAuthMethod(method))
+  const tokens = await deleteAll(state, (tx) =>
+    tx.aclTokens.all().flatMap((token) => {
+      const { AccessorID: name, AuthMethod, Roles } = token
+      const roles = (Roles ?? []).flatMap(({ ID }) => tx.aclRoles.get(ID) ?? [])
+      const isScoped = isOnlyThere([token, ...roles].flatMap((links) => scopesOf(tx, links)))
+      const isKept = name === ANONYMOUS_ACCESSOR || name === permissions.accessor
+      return !isKept && (isScoped || AuthMethod === method) ? [{ name, run: (tx) => tx.deleteAclToken(name) }] : []
+    }),
+  )
+  const roles = await deleteAll(state, (tx) =>
+    tx.aclRoles
+      .all()
+      .filter((role) => isOnlyThere(scopesOf(tx, role)))
+      .map(({ ID, Name }) => ({ name: Name, run: (tx) => tx.deleteAclRole(ID) })),
+  )
+  const policies = await deleteAll(state, (tx) =>
+    tx.aclPolicies
+      .all()
+      .filter(({ Datacenters }) => isOnlyThere([Datacenters ?? []]))
+      .map(({ ID, Name }) => ({ name: Name, run: (tx) => tx.deleteAclPolicy(ID) })),
+  )
+  const described = (one: string, many: string, names: readonly string[]) =>
+    names.length === 0 ? [] : [`${names.length === 1 ? one : many} ${listOf(names)}`]
+  return [
+    ...(hadMethod ? [`auth method ${method}`] : []),
+    ...described('token', 'tokens', tokens),
+    ...described('role', 'roles', roles),
+    ...described('policy', 'policies', policies),
+  ]
+}

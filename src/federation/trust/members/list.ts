@@ -1,0 +1,85 @@
+/**
+ * Federation.Members: the trust record as operators see it. Every datacenter responds from its own replica, so the list
+ * is available while the primary is not. Only the primary has the members' reports.
+ */
+import { X509Certificate } from 'node:crypto'
+import { compareTrustVersions } from '#ca'
+import {
+  DCSpecificRequest,
+  type FederationMember,
+  FederationMembers,
+  type FederationTrust,
+  MemberReportSummary,
+  MemberSummary,
+  ZERO_TIME,
+} from '#codec'
+import type { ReadOperation } from '#endpoints'
+import { type MembersView, reasonToWait } from '../waits.ts'
+import { protectionsOf } from './protections.ts'
+
+export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = {
+  name: 'Federation.Members',
+  access: 'read',
+  args: DCSpecificRequest,
+  reply: FederationMembers,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
+  query(tx, _args, { datacenter }) {
+    const trust = tx.federationTrust()
+    if (trust === undefined) return FederationMembers.of({ ServerCAs: [], Members: [], Protections: [] })
+    const { Primary, Epoch, Version, IssuerBinding, Rotation } = trust
+    // A query may depend only on the store, so it knows no servers from gossip.
+    const view = { trust, reportOf: (name: string) => tx.memberReports.get(name), serversOf: () => [] }
+    const reportOf = (member: FederationMember) => {
+      if (member.Status !== 'active') return MemberReportSummary.of()
+      if (member.Unsupported !== '') return MemberReportSummary.of({ State: 'unsupported', Reason: member.Unsupported })
+      if (Primary !== datacenter) return MemberReportSummary.of({ State: 'unknown' })
+      return summarizeReport(view, member)
+    }
+    return FederationMembers.of({
+      ...{ Primary, Epoch, Version, IssuerBinding, Rotation },
+      ServerCAs: (trust.ServerCAs ?? []).map(({ ID, Source, Active, CertPEM }) => ({
+        ...{ ID, Source, Active },
+        NotAfter: new Date(new X509Certificate(CertPEM).validTo).toISOString(),
+      })),
+      Members: (trust.Members ?? []).map((member) => summarizeMember(member, reportOf(member))),
+      Protections: protectionsOf(trust, Primary === datacenter ? view : undefined),
+    })
+  },
+}
+
+function summarizeMember(member: FederationMember, Report: MemberReportSummary): MemberSummary {
+  const { Datacenter, ID, Status, JoinedBy, JoinedAt, EndedAt, Absent, Lost, HeldSecret } = member
+  return MemberSummary.of({
+    ...{ Datacenter, ID, Status, JoinedBy, JoinedAt, EndedAt, Absent, Lost, HeldSecret, Report },
+    ConfigWritePrefixes: member.ConfigWritePrefixes ?? [],
+    Issuers: (member.Issuers ?? []).map(({ Subject, RootID, NotAfter, Released }) => ({
+      Subject,
+      RootID,
+      NotAfter,
+      Released,
+    })),
+  })
+}
+
+function summarizeReport(
+  view: MembersView & { readonly trust: FederationTrust },
+  member: FederationMember,
+): MemberReportSummary {
+  const report = view.reportOf(member.Datacenter)
+  const Reason = reasonToWait(view, member, (server) =>
+    compareTrustVersions(server, view.trust) < 0 ? 'has not applied the latest change' : undefined,
+  )
+  const servers = report?.Servers ?? []
+  const [first] = servers
+    .filter(({ CertificateNotAfter }) => CertificateNotAfter !== ZERO_TIME)
+    .sort((one, other) => Date.parse(one.CertificateNotAfter) - Date.parse(other.CertificateNotAfter))
+  return MemberReportSummary.of({
+    State: Reason === undefined ? 'current' : 'behind',
+    Reason: Reason ?? '',
+    ServerCAID: first?.ServerCAID ?? '',
+    CertificateNotAfter: first?.CertificateNotAfter ?? ZERO_TIME,
+    SigningSubject: servers[0]?.SigningSubject ?? '',
+    StaleSecrets: report?.StaleSecrets ?? [],
+  })
+}

@@ -1,0 +1,54 @@
+/**
+ * Adds the management of members to federation trust: the operator's RPCs, the enforcement of evictions on every
+ * server, and the primary's tracking of which members are present.
+ */
+import { activeMembers, isFormerMember } from '#ca'
+import type { FederationTrust } from '#codec'
+import type { Gossip } from '#gossip'
+import type { DatacenterGate } from '../../wan/datacenter-gate.ts'
+import { watchState } from '../reconcile.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { listMembers } from './list.ts'
+import { trackPresence } from './presence.ts'
+import { removalOperation } from './removal.ts'
+
+export interface MembershipDependencies {
+  readonly gate: DatacenterGate
+  readonly restrictWan: Gossip['restrictWan']
+}
+
+export function addMembership(core: TrustCore, dependencies: MembershipDependencies): void {
+  core.addOperations(listMembers, removalOperation(core, 'evicted'), removalOperation(core, 'left'))
+  trackPresence(core)
+  core.addTask('server', (signal) => {
+    let applied = ''
+    const apply = (trust: FederationTrust | undefined) => {
+      const { evicted, left, limited } = restrictionsOf(trust, core.datacenter)
+      const text = JSON.stringify([evicted, left, limited])
+      if (text === applied) return
+      applied = text
+      dependencies.restrictWan({ excluded: [...evicted, ...left], limited })
+      dependencies.gate.set({ evicted, left })
+    }
+    const stop = watchState(core.dependencies.state, (tx) => tx.federationTrust(), apply)
+    signal.addEventListener('abort', stop, { once: true })
+  })
+}
+
+/**
+ * A member that joined with the federation secret is not limited in gossip: it has the key of the servers' CA, and
+ * could present the certificate of any datacenter.
+ */
+function restrictionsOf(trust: FederationTrust | undefined, own: string) {
+  const isOther = (name: string) => name !== own && name !== trust?.Primary
+  // A datacenter that was invited again has several entries, and the last one counts.
+  const statuses = new Map(trust?.Members?.map(({ Datacenter, Status }) => [Datacenter, Status]))
+  const former = [...statuses.keys()].filter((name) => isOther(name) && isFormerMember(trust, name))
+  return {
+    evicted: former.filter((name) => statuses.get(name) !== 'left'),
+    left: former.filter((name) => statuses.get(name) === 'left'),
+    limited: activeMembers(trust).flatMap(({ Datacenter, JoinedBy }) =>
+      JoinedBy === 'invitation' && isOther(Datacenter) ? [Datacenter] : [],
+    ),
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Records in the trust record what the primary's leader sees of each member in the WAN pool.
+ *
+ * A member whose servers have all left the pool, or were removed from it, is absent: it loses its federation state and
+ * delays no change. It keeps its credentials and issuers, and is present again as soon as one of its servers rejoins.
+ */
+import { activeMembers } from '#ca'
+import type { FederationMember, FederationTrust } from '#codec'
+import { asServer } from '../../wan/servers.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { unsupportedReason } from '../waits.ts'
+
+/** Limits the text that a gossip name adds to the record. */
+const MAX_REASON_LENGTH = 200
+
+export function trackPresence(core: TrustCore): void {
+  const { state, wan, router, log } = core.dependencies
+  /** The datacenters that have been in the pool. After a start the pool is empty, which says nothing about anyone. */
+  const seen = new Set<string>()
+  const observed = (member: FederationMember): FederationMember => {
+    const servers = router.servers(member.Datacenter)
+    if (servers.length === 0 && !seen.has(member.ID)) return member
+    const Absent = servers.length === 0 && member.Datacenter !== core.datacenter
+    const Unsupported = Absent ? member.Unsupported : (unsupportedReason(servers) ?? '').slice(0, MAX_REASON_LENGTH)
+    return Absent === member.Absent && Unsupported === member.Unsupported ? member : { ...member, Absent, Unsupported }
+  }
+  const changedIn = (trust: FederationTrust | undefined) =>
+    trust?.Primary === core.datacenter ? activeMembers(trust).filter((member) => observed(member) !== member) : []
+  core.addReconciler('primary', 'record which members are present', async () => {
+    const inPool = new Set(wan?.members().map((member) => asServer(member)?.datacenter))
+    for (const { Datacenter, ID } of activeMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
+    if (changedIn(core.record()).length === 0) return
+    const { value: departed } = await state.write((tx) => {
+      const changed = new Map(changedIn(tx.federationTrust()).map((member) => [member.ID, observed(member)]))
+      if (changed.size === 0) return []
+      tx.updateFederationTrust((trust) => ({
+        ...trust,
+        Members: (trust.Members ?? []).map((member) => changed.get(member.ID) ?? member),
+      }))
+      const absent = [...changed.values()].filter(({ Absent }) => Absent)
+      return absent.filter(({ Datacenter }) => tx.deleteFederationState(Datacenter))
+    })
+    for (const { Datacenter: datacenter } of departed) {
+      log.info('deleted the federation state of a departed datacenter', { datacenter })
+    }
+  })
+}

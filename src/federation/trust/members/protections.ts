@@ -1,0 +1,59 @@
+/**
+ * Derives from the trust record which protections are in effect, and which datacenters prevent the others. Pure.
+ */
+import { activeMembers } from '#ca'
+import { type FederationMember, type FederationTrust, Protection, type RotationWait } from '#codec'
+import { waitingForEnforcement } from '../mesh-ca/issuer-binding.ts'
+import { type MembersView, presentMembers } from '../waits.ts'
+
+const DESCRIPTIONS = {
+  eviction: 'every datacenter refuses an evicted one',
+  'datacenter-identity': 'a datacenter can issue service certificates only in its own name',
+  'least-privilege': 'secondaries have no all-powerful token and cannot read global tokens',
+  'server-identity': 'no secondary has had the key of a CA that the servers trust',
+} as const
+
+const UPGRADE = 'run this release of Hanse on all servers of these datacenters'
+
+function protection(Name: keyof typeof DESCRIPTIONS, PreventedBy: readonly RotationWait[], Remedy: string): Protection {
+  return Protection.of({ Name, Description: DESCRIPTIONS[Name], InEffect: Remedy === '', PreventedBy, Remedy })
+}
+
+const because = (Reason: string) => (member: FederationMember) => ({ Datacenter: member.Datacenter, Reason })
+
+function identityRemedy({ IssuerBinding }: FederationTrust): string {
+  if (IssuerBinding === 'enforced') return ''
+  return IssuerBinding === ''
+    ? 'run: hanse federation rotate mesh-root'
+    : 'wait until all members have replaced their certificates'
+}
+
+/** @param view - the members' reports; undefined outside the primary */
+export function protectionsOf(trust: FederationTrust, view: MembersView | undefined): readonly Protection[] {
+  const unsupported = presentMembers(trust).flatMap(({ Datacenter, Unsupported: Reason }) =>
+    Reason === '' ? [] : [{ Datacenter, Reason }],
+  )
+  const upgrade = unsupported.length === 0 ? '' : UPGRADE
+  const unbound = view && trust.IssuerBinding === 'preparing' ? waitingForEnforcement(view) : unsupported
+  const uninvited = activeMembers(trust)
+    .filter(({ Datacenter, JoinedBy }) => Datacenter !== trust.Primary && JoinedBy !== 'invitation')
+    .map(because('it has not joined by invitation'))
+  const convert = uninvited.length === 0 ? '' : 'convert these datacenters with: hanse federation invite'
+  // The federation secret contains the key of the CA in the primary's `tls` settings.
+  const trustsSharedCa = !trust.ServerCAs?.length || trust.ServerCAs.some(({ Source }) => Source === 'tls')
+  const holders = new Map(trust.Members?.filter(({ HeldSecret }) => HeldSecret).map((each) => [each.Datacenter, each]))
+  const keyHolders = trustsSharedCa ? [...holders.values()].map(because('it has held the federation secret')) : []
+  return [
+    protection('eviction', unsupported, upgrade),
+    protection('datacenter-identity', unbound, upgrade || identityRemedy(trust)),
+    protection('least-privilege', uninvited, convert),
+    protection('server-identity', keyHolders, keyHolders.length === 0 ? '' : 'run: hanse federation rotate server-ca'),
+  ]
+}
+
+/** Returns the protections of a federation whose primary keeps no trust record. */
+export function protectionsPreventedBy(primary: RotationWait): readonly Protection[] {
+  return (Object.keys(DESCRIPTIONS) as (keyof typeof DESCRIPTIONS)[]).map((name) =>
+    protection(name, [primary], UPGRADE),
+  )
+}

@@ -1,0 +1,187 @@
+/**
+ * Federation.Evict and Federation.Leave: end a datacenter's membership. They run in the primary.
+ *
+ * One transaction turns the member into a tombstone in the trust record. Every server enforces the tombstone when it
+ * receives the record (membership.ts), and proxies do so through their IssuerPolicy. Repeating a command changes
+ * nothing in the record, but completes the cleanup and shows which members still have to apply the change.
+ */
+import { aclError } from '#acl'
+import { foldCase, Pause, uuid } from '#base'
+import { activeMember, withIssuerBinding } from '#ca'
+import { FederationMember, type FederationTrust, RemovedMember, RemoveMemberRequest, type RotationWait } from '#codec'
+import type { AclPermissions, AuthorizationContext, CallContext, CallOperation } from '#endpoints'
+import type { ReadTx, WriteTx } from '#state'
+import { LEAVE_GRACE_MS } from '../../wan/datacenter-gate.ts'
+import { membershipError } from '../errors.ts'
+import { isDatacenterName } from '../registration.ts'
+import { withRotation } from '../rotation/rotation-record.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { deleteAclObjects, deleteReplicationTokens } from './acl-cleanup.ts'
+
+type Ending = 'evicted' | 'left'
+
+/** How long the primary waits for the members' reports. A member that leaves must still be able to get the response. */
+const REPORT_WAIT_MS: Readonly<Record<Ending, number>> = { evicted: 5_000, left: LEAVE_GRACE_MS / 2 }
+
+export function removalOperation(core: TrustCore, ending: Ending): CallOperation<RemoveMemberRequest, RemovedMember> {
+  return {
+    name: ending === 'evicted' ? 'Federation.Evict' : 'Federation.Leave',
+    access: 'write',
+    args: RemoveMemberRequest,
+    reply: RemovedMember,
+    scope: 'primary',
+    checkSent({ Member }) {
+      core.requireSupport()
+      // The eviction would close the connection on which the response has to come back.
+      if (ending === 'evicted' && foldCase(Member) === core.datacenter)
+        throw membershipError('EVICT_OWN_DATACENTER', core)
+    },
+    authorize: (_, permissions, facts) => requireGlobalOperator(permissions, facts),
+    run: (context, { Member }) => remove(core, context, foldCase(Member), ending),
+  }
+}
+
+function requireGlobalOperator(permissions: AclPermissions, { readState }: AuthorizationContext): void {
+  permissions.need(permissions.allows.aclWrite(), 'acl:write')
+  permissions.need(permissions.allows.operatorWrite(), 'operator:write')
+  if (readState((tx) => tx.aclTokens.get(permissions.accessor))?.Local) {
+    throw aclError('PERMISSION_REFUSED', { reason: 'removing a datacenter needs a global token' })
+  }
+}
+
+async function remove(
+  core: TrustCore,
+  context: CallContext,
+  datacenter: string,
+  ending: Ending,
+): Promise<RemovedMember> {
+  core.requireRecord()
+  const { state, clock, acl, permissions, log } = context
+  const { value } = await state.write((tx) => {
+    const isRepeated = !endMembership(tx, context, datacenter, ending)
+    const entries = entriesOf(tx.federationTrust(), datacenter)
+    const tokens = acl.enabled ? deleteReplicationTokens(tx, entries, permissions.accessor) : undefined
+    return { isRepeated, entries, tokens }
+  })
+  const { isRepeated, entries, tokens } = value
+  const deadlineMs = clock.nowMs() + REPORT_WAIT_MS[ending]
+  const trust = core.requireRecord()
+  const Status = entries.at(-1)?.Status ?? ending
+  if (!isRepeated) log.warn('a datacenter is no longer a member of the federation', { datacenter, status: Status })
+  const objects = acl.enabled ? await deleteAclObjects(context, datacenter) : []
+  const NotApplied = await untilApplied(core, trust, deadlineMs, context.signal())
+  const issuers = entries.flatMap(({ Issuers }) => Issuers ?? []).map(({ Subject }) => `issuer ${Subject}`)
+  return RemovedMember.of({
+    Datacenter: datacenter,
+    Status,
+    Repeated: isRepeated,
+    Revoked: [
+      'its server certificates: no RPC and no gossip',
+      'its mesh gateway routes and virtual IPs',
+      'the certificates of its services',
+      ...issuers,
+      ...(entries.at(-1)?.JoinedBy === 'invitation' ? ['its member credential'] : []),
+      ...(tokens?.revoked ?? []),
+      ...objects,
+    ],
+    NotApplied,
+    Remaining: [...(tokens?.remaining ?? []), ...remainingSteps(core, entries, Status, acl.enabled)],
+  })
+}
+
+function entriesOf(trust: FederationTrust | undefined, datacenter: string): readonly FederationMember[] {
+  return (trust?.Members ?? []).filter(({ Datacenter }) => foldCase(Datacenter) === datacenter)
+}
+
+/** Whether anything knows of a datacenter that is not in the record, such as one that was never able to register. */
+function isKnown(tx: ReadTx, { router }: CallContext, datacenter: string): boolean {
+  return (
+    router.datacenters().includes(datacenter) ||
+    tx.federationStates.get(datacenter) !== undefined ||
+    tx.memberReports.all().some(({ LostEvictions }) => LostEvictions?.includes(datacenter))
+  )
+}
+
+/** @returns whether the record has changed. @throws REMOVE_PRIMARY, MEMBER_UNKNOWN, TRUST_NOT_READY */
+function endMembership(tx: WriteTx, context: CallContext, datacenter: string, Status: Ending): boolean {
+  const trust = tx.federationTrust()
+  if (trust?.Primary !== context.datacenter) throw membershipError('TRUST_NOT_READY', context)
+  if (datacenter === trust.Primary) throw membershipError('REMOVE_PRIMARY', { datacenter })
+  const known = activeMember(trust, datacenter) ?? entriesOf(trust, datacenter).at(-1)
+  if (known === undefined && !(isDatacenterName(datacenter) && isKnown(tx, context, datacenter))) {
+    throw membershipError('MEMBER_UNKNOWN', { datacenter: datacenter.slice(0, 64) })
+  }
+  tx.deleteFederationState(datacenter)
+  tx.deleteMemberReport(datacenter)
+  if (known?.Status === 'evicted' || known?.Status === Status) return false
+  const wallMs = context.wallMs()
+  const EndedAt = new Date(wallMs).toISOString()
+  const member =
+    known ??
+    FederationMember.of({ Datacenter: datacenter, ID: uuid(context.random), JoinedBy: 'secret', HeldSecret: true })
+  const tombstone = { ...member, Status, EndedAt, Absent: false, Lost: false, CredentialHashes: null }
+  const Members = [...(trust.Members ?? []).filter((each) => each !== known), tombstone]
+  if (Status === 'left') return tx.updateFederationTrust((before) => ({ ...before, Members }))
+  const rotation = { id: uuid(context.random), targets: ['gossip'], wallMs } as const
+  return tx.updateFederationTrust((before) => withRotation(withIssuerBinding({ ...before, Members }), rotation))
+}
+
+/** Waits until every member that can apply the record has done so, or until the deadline. @returns the others */
+async function untilApplied(
+  core: TrustCore,
+  trust: FederationTrust,
+  deadlineMs: number,
+  signal = new AbortController().signal,
+): Promise<readonly RotationWait[]> {
+  const { clock } = core.dependencies
+  const pause = new Pause(clock)
+  const stop = core.onChange(() => pause.end())
+  try {
+    for (;;) {
+      const waits = core.waitingForVersion(trust, { includeLost: true })
+      const hopeless = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
+      const leftMs = deadlineMs - clock.nowMs()
+      if (leftMs <= 0 || signal.aborted || waits.every(({ Datacenter }) => hopeless.has(Datacenter))) return waits
+      await pause.wait(leftMs, signal)
+    }
+  } finally {
+    stop()
+  }
+}
+
+function remainingSteps(
+  core: TrustCore,
+  entries: readonly FederationMember[],
+  status: string,
+  acls: boolean,
+): readonly string[] {
+  const trust = core.requireRecord()
+  const name = entries.at(-1)?.Datacenter ?? ''
+  const steps = (trust.Members ?? [])
+    .filter(({ Status, Unsupported }) => Status === 'active' && Unsupported !== '')
+    .map(
+      ({ Datacenter, Unsupported }) =>
+        `${Datacenter} still accepts ${name} and can pass it new gossip keys, because ${Unsupported}. Block ${name} at the mesh gateways of ${Datacenter} with a firewall.`,
+    )
+  if (status === 'left') {
+    return [
+      ...steps,
+      `Stop the servers of ${name}. If its data may fall into other hands, run: hanse federation evict ${name}`,
+    ]
+  }
+  // A former primary has had every key and token.
+  if (entries.some(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')) {
+    steps.push(
+      `${name} has held the federation secret, with which it could get the keys of both CAs${acls ? ' and every global token' : ''}. Run: hanse federation rotate all -compromised`,
+    )
+  }
+  if (trust.IssuerBinding !== 'enforced') {
+    steps.push(
+      `${name} can sign service certificates in other datacenters' names until the protection "datacenter-identity" is in effect. To check, run: hanse federation status`,
+    )
+  }
+  if (trust.Rotation?.Targets?.includes('gossip') && trust.Rotation.Done < (trust.Rotation.Steps?.length ?? 0)) {
+    steps.push('The primary is replacing the gossip key. To follow its progress, run: hanse federation members')
+  }
+  return steps
+}

@@ -1,0 +1,40 @@
+/**
+ * What federation trust adds to `hanse federation status`: the protections, and evictions that the primary has lost.
+ */
+import { isFormerMember } from '#ca'
+import type { Protection } from '#codec'
+import type { FederationProblem } from '../../status/status.ts'
+import { lostEvictionsOf } from '../replica.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { unsupportedReason } from '../waits.ts'
+import { protectionsOf, protectionsPreventedBy } from './protections.ts'
+
+/** A member may be hostile, so only this many of the names in its report become problems. */
+const MAX_LOST_PER_MEMBER = 8
+
+/** Returns no protections while nothing is known, as outside a federation. */
+export function currentProtections(core: TrustCore): readonly Protection[] {
+  const servers = core.isPrimary ? [] : core.dependencies.router.servers(core.primary)
+  const trust = core.record()
+  if (trust !== undefined && core.primarySupportsTrust)
+    return protectionsOf(trust, core.isPrimary ? core.view : undefined)
+  const Reason = unsupportedReason(servers)
+  return Reason === undefined ? [] : protectionsPreventedBy({ Datacenter: core.primary, Reason })
+}
+
+export function lostEvictionProblems(core: TrustCore): readonly FederationProblem[] {
+  const lost = core.dependencies.state.read((tx) => {
+    if (!core.isPrimary) return lostEvictionsOf(tx).map((name) => ({ name, witness: core.datacenter }))
+    return tx.memberReports.all().flatMap(({ Datacenter: witness, LostEvictions }) =>
+      (LostEvictions ?? [])
+        .filter((name) => !isFormerMember(tx.federationTrust(), name))
+        .slice(0, MAX_LOST_PER_MEMBER)
+        .map((name) => ({ name, witness })),
+    )
+  }).value
+  return lost.map(({ name, witness }) => ({
+    Code: 'EVICTION_LOST',
+    Message: `Datacenter "${witness}" knows that "${name}" was evicted, but primary "${core.primary}" does not, as after a restore from an earlier snapshot`,
+    Hint: `if you did evict it, run again: hanse federation evict ${name}`,
+  }))
+}

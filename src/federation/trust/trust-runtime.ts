@@ -1,0 +1,284 @@
+/**
+ * Runs the core of federation trust (trust-core.ts), and the tasks that the other trust components register.
+ *
+ * The primary's leader maintains the trust record (registration.ts). Each secondary's leader replicates it
+ * (replication.ts), and every leader reports what its servers are using (reporter.ts). A change with several steps
+ * waits until the reports show the previous step (waits.ts).
+ */
+import { compareTrustVersions } from '#ca'
+import {
+  decode,
+  encode,
+  type FederationTrust,
+  type MemberReport,
+  type RotationWait,
+  type ServerTrustReport,
+} from '#codec'
+import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
+import type { GossipEvent } from '#gossip'
+import { isServerMemberEvent } from '../wan/servers.ts'
+import { membershipError } from './errors.ts'
+import type { MemberArgs } from './member-authorization.ts'
+import { reconcile, watchState } from './reconcile.ts'
+import { recordOperation, reportOperation } from './record-operations.ts'
+import { withPrimary, withRegistered } from './registration.ts'
+import { replicateTrust } from './replication.ts'
+import { Reporter } from './reporter.ts'
+import type { RotationDriver } from './rotation/rotation-driver.ts'
+import { addRotations } from './rotation/rotations.ts'
+import type { ReportSource, TaskPlace, TrustCore, TrustCoreDependencies, TrustTask } from './trust-core.ts'
+import {
+  type MembersView,
+  type ServerCheck,
+  unsupportedMembers,
+  unsupportedReason,
+  type WaitOptions,
+  waitingFor,
+} from './waits.ts'
+
+const CALL_TIMEOUT_MS = 15_000
+
+export interface TrustCoreOptions {
+  readonly datacenter: string
+  readonly nodeName: string
+  /** Whether federation through mesh gateways is enabled. Otherwise there is no record and no task runs. */
+  readonly enabled: boolean
+  readonly primary: () => string
+}
+
+export class TrustRuntime implements TrustCore {
+  readonly datacenter: string
+  readonly nodeName: string
+  readonly dependencies: TrustCoreDependencies
+  readonly recordOperation: ReturnType<typeof recordOperation>
+  readonly rotations: RotationDriver
+  readonly #options: TrustCoreOptions
+  readonly #reporter = new Reporter(this)
+  readonly #operations: AnyOperation[] = []
+  readonly #tasks: { readonly place: TaskPlace; readonly start: TrustTask }[] = []
+  /** The signals of the places that this server currently is. */
+  readonly #running = new Map<TaskPlace, AbortSignal>()
+  readonly #listeners = new Set<() => void>()
+  #retryReplication = () => {}
+
+  constructor(options: TrustCoreOptions, dependencies: TrustCoreDependencies) {
+    this.datacenter = options.datacenter
+    this.nodeName = options.nodeName
+    this.#options = options
+    this.dependencies = dependencies
+    this.recordOperation = recordOperation(dependencies.state, dependencies.endpoints)
+    this.addOperations(this.recordOperation, reportOperation, ...this.#reporter.operations)
+    this.rotations = addRotations(this)
+    this.addTask('server', (signal) => this.#watch(signal))
+    this.addTask('server', (signal) => this.#reporter.start(signal))
+    this.addTask('leader', (signal) => this.#reporter.lead(signal))
+    this.addReconciler('primary', 'register the members of the federation', () => this.#register())
+    this.addTask('secondary', (signal) => {
+      const onReplicated = () => this.#reporter.replicated()
+      this.#retryReplication = replicateTrust(this, dependencies.identity, signal, onReplicated)
+    })
+  }
+
+  get primary(): string {
+    return this.#options.primary()
+  }
+
+  get isPrimary(): boolean {
+    return this.primary === this.datacenter
+  }
+
+  get endpoints(): Endpoints {
+    return this.dependencies.endpoints()
+  }
+
+  get primarySupportsTrust(): boolean {
+    const servers = this.dependencies.router.servers(this.primary).filter(({ status }) => status === 'alive')
+    // Before gossip has found the primary, a stored record shows that the primary has served them.
+    if (servers.length === 0) return this.isPrimary || this.record() !== undefined
+    return this.isPrimary || servers.some(({ trust }) => trust)
+  }
+
+  record(): FederationTrust | undefined {
+    return this.dependencies.state.read((tx) => tx.federationTrust()).value
+  }
+
+  requireRecord(): FederationTrust {
+    this.requireSupport()
+    const trust = this.record()
+    if (trust === undefined) throw membershipError('TRUST_NOT_READY', this)
+    return trust
+  }
+
+  requireSupport(): void {
+    if (!this.#options.enabled) throw membershipError('TRUST_NOT_FEDERATED', this)
+    const servers = this.isPrimary ? [] : this.dependencies.router.servers(this.primary)
+    const reason = unsupportedReason(servers.filter(({ status }) => status === 'alive'))
+    if (reason !== undefined) throw membershipError('TRUST_PRIMARY_UNSUPPORTED', { datacenter: this.primary, reason })
+  }
+
+  async update(change: (trust: FederationTrust) => FederationTrust): Promise<FederationTrust> {
+    await this.dependencies.state.write((tx) => {
+      if (tx.federationTrust()?.Primary !== this.datacenter) throw membershipError('TRUST_NOT_READY', this)
+      tx.updateFederationTrust(change)
+    })
+    return this.requireRecord()
+  }
+
+  reportOf(datacenter: string): MemberReport | undefined {
+    return this.dependencies.state.read((tx) => tx.memberReports.get(datacenter)).value
+  }
+
+  get view(): MembersView {
+    const { router } = this.dependencies
+    return { trust: this.record(), reportOf: (name) => this.reportOf(name), serversOf: (name) => router.servers(name) }
+  }
+
+  waitingFor(check: ServerCheck, options?: WaitOptions): readonly RotationWait[] {
+    return waitingFor(this.view, check, options)
+  }
+
+  waitingForVersion(
+    version: Pick<FederationTrust, 'Epoch' | 'Version'>,
+    options?: WaitOptions,
+  ): readonly RotationWait[] {
+    const check: ServerCheck = (server) =>
+      compareTrustVersions(server, version) < 0 ? 'has not applied the change yet' : undefined
+    return this.waitingFor(check, options)
+  }
+
+  unsupportedMembers(): readonly RotationWait[] {
+    return unsupportedMembers(this.view)
+  }
+
+  contribute(source: ReportSource): void {
+    this.#reporter.contribute(source)
+  }
+
+  contributeStaleSecrets(source: () => readonly string[]): void {
+    this.#reporter.staleSecrets = source
+    this.#reporter.changed()
+  }
+
+  ownReport(): ServerTrustReport {
+    return this.#reporter.own()
+  }
+
+  reportChanged(): void {
+    this.#reporter.changed()
+  }
+
+  credential(): string {
+    const stored = this.dependencies.state.read((tx) => tx.trustSecrets.get('member-credential')).value
+    return stored ?? this.endpoints.acl.replicationToken()
+  }
+
+  async callPrimary<A extends MemberArgs, R>(
+    operation: CallOperation<A, R>,
+    args: A,
+    { signal, timeoutMs = CALL_TIMEOUT_MS }: { readonly signal?: AbortSignal; readonly timeoutMs?: number } = {},
+  ): Promise<R> {
+    const { primary: datacenter } = this
+    const request = { ...args, Datacenter: datacenter, Member: this.datacenter, Token: this.credential() }
+    const call = { datacenter, method: operation.name, body: encode(operation.args, request), timeoutMs, own: true }
+    return decode(operation.reply, await this.dependencies.router.forward({ ...call, ...(signal && { signal }) }))
+  }
+
+  get operations(): readonly AnyOperation[] {
+    return this.#operations
+  }
+
+  addOperations(...operations: readonly AnyOperation[]): void {
+    this.#operations.push(...operations)
+  }
+
+  addTask(place: TaskPlace, start: TrustTask): void {
+    this.#tasks.push({ place, start })
+    const signal = this.#running.get(place)
+    if (signal?.aborted === false) start(signal)
+  }
+
+  addReconciler(place: TaskPlace, action: string, work: (signal: AbortSignal) => Promise<void>): () => void {
+    let trigger = () => {}
+    this.addTask(place, (signal) => {
+      trigger = reconcile(action, signal, () => work(signal), this.dependencies)
+      signal.addEventListener('abort', this.onChange(trigger), { once: true })
+    })
+    return () => trigger()
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  /** Starts the tasks of every server. @returns a function that stops them */
+  start(): () => void {
+    return this.#enter(['server'])
+  }
+
+  /** Starts the leader's tasks. @returns a function that stops them */
+  lead(): () => void {
+    return this.#enter(['leader', this.isPrimary ? 'primary' : 'secondary'])
+  }
+
+  /** Retries what is waiting for the primary. */
+  wake(): void {
+    this.#retryReplication()
+    this.#reporter.changed()
+  }
+
+  #enter(places: readonly TaskPlace[]): () => void {
+    if (!this.#options.enabled) return () => {}
+    const stop = new AbortController()
+    for (const place of places) this.#running.set(place, stop.signal)
+    for (const { place, start } of [...this.#tasks]) if (places.includes(place)) start(stop.signal)
+    return () => stop.abort(new DOMException('the trust tasks were stopped', 'AbortError'))
+  }
+
+  #watch(signal: AbortSignal): void {
+    const { state, lan, wan } = this.dependencies
+    const notify = () => {
+      for (const listener of [...this.#listeners]) listener()
+    }
+    const onGossip = (event: GossipEvent) => {
+      if (!isServerMemberEvent(event)) return
+      this.wake()
+      notify()
+    }
+    const stops = [
+      lan.on(onGossip),
+      wan?.on(onGossip),
+      watchState(
+        state,
+        (tx) => [
+          tx.federationTrust(),
+          tx.memberReports.all(),
+          tx.trustSecrets.withPrefix(''),
+          tx.federationStates.all(),
+        ],
+        notify,
+      ),
+    ]
+    signal.addEventListener('abort', () => stops.map((stop) => stop?.()), { once: true })
+  }
+
+  /**
+   * Creates the record, and enters the datacenters that have published a federation state. Gossip alone is not enough,
+   * because any member can invent datacenters there.
+   */
+  async #register(): Promise<void> {
+    const { state, clock, random } = this.dependencies
+    const sources = { random, wallMs: () => clock.wallMs() }
+    const registered = (trust: FederationTrust, names: readonly { readonly Datacenter: string }[]) => {
+      const own = withPrimary(trust, this.datacenter, sources)
+      if (own.Primary !== this.datacenter) return trust
+      return names.reduce((all, { Datacenter }) => withRegistered(all, Datacenter, sources), own)
+    }
+    const isCurrent = state.read((tx) => {
+      const trust = tx.federationTrust()
+      return trust !== undefined && registered(trust, tx.federationStates.all()) === trust
+    }).value
+    if (isCurrent) return
+    await state.write((tx) => tx.updateFederationTrust((trust) => registered(trust, tx.federationStates.all())))
+  }
+}
