@@ -23,6 +23,7 @@ import { federationRoutes } from './routes/federation.ts'
 import { federationMemberRoutes } from './routes/federation-members.ts'
 import { healthRoutes } from './routes/health.ts'
 import { intentionRoutes } from './routes/intentions.ts'
+import { invitationRoutes } from './routes/invitations.ts'
 import { keyringRoutes } from './routes/keyring.ts'
 import { kvRoutes } from './routes/kv.ts'
 import { operatorRoutes } from './routes/operator.ts'
@@ -105,6 +106,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
       ...connectAuthorizeRoutes(context),
       ...eventRoutes(context, agent),
       ...federationRoutes(context, agent),
+      ...invitationRoutes(context),
       ...keyringRoutes(context),
       ...operatorRoutes(context),
       ...peeringRoutes(context),

@@ -194,9 +194,21 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
       'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
     load: () => import('./federation/follow-primary.ts'),
   },
+  'federation grant': {
+    summary: 'Sets the services whose config entries an invited datacenter may write',
+    load: () => import('./federation/grant.ts'),
+  },
   'federation import': {
     summary: 'Generates a secondary datacenter’s configuration from the federation secret',
     load: () => import('./federation/import.ts'),
+  },
+  'federation invite': {
+    summary: 'Prints a single-use invitation with which a datacenter joins the federation',
+    load: () => import('./federation/invite.ts'),
+  },
+  'federation join': {
+    summary: 'Joins the federation with an invitation, or generates the configuration to do so',
+    load: () => import('./federation/join.ts'),
   },
   'federation leave': {
     summary: 'Removes a secondary datacenter that is being retired from the federation',

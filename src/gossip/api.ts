@@ -96,6 +96,8 @@ export type GossipEvent =
   /** `respond` may be called at most once, with at most 1024 bytes after encoding. */
   | (QueryEvent & { respond(payload: Buffer): void })
   | MismatchEvent
+  /** This node's keyring has changed. */
+  | { readonly type: 'keyring' }
 
 /** The aggregated responses of a pool's members to a keyring operation. */
 export interface KeyringResult {
@@ -178,6 +180,12 @@ export interface GossipPool {
   userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void>
   query(name: string, payload: Buffer, options?: QueryOptions): Promise<QueryResult>
   readonly keys: KeyOperations
+  /**
+   * Returns the keys of this node alone, primary key first; empty if the pool is not encrypted.
+   *
+   * @param replacement - keys that first replace the node's keys, if the pool is encrypted
+   */
+  localKeys(replacement?: readonly string[]): Promise<readonly string[]>
   /** This node's network coordinate, at most a second old. */
   coordinate(): Coordinate
   /** The last coordinate received from a member. */

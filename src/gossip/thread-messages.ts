@@ -40,6 +40,7 @@ export type PoolRequest =
       readonly key: string
       readonly relayFactor: number
     }
+  | { readonly op: 'localKeys'; readonly replacement: readonly string[] }
   | { readonly op: 'stats' }
 
 /** Reply types by operation; null for operations without a result. */
@@ -52,6 +53,7 @@ export interface PoolReplies {
   readonly query: QueryResult
   readonly respond: null
   readonly keys: KeyringResult
+  readonly localKeys: readonly string[]
   readonly stats: Readonly<Record<string, string>>
 }
 /** A reply, tagged with the request's operation. */

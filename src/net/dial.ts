@@ -136,6 +136,26 @@ export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   })
 }
 
+/**
+ * Dials over TLS without a client certificate, to a server whose CA is known only by a pin.
+ *
+ * @param options.verify - throws unless the server's certificates match the pin; nothing is sent before it returns
+ * @throws the errors of dialTls() and of `verify`
+ */
+export async function dialPinnedTls(
+  options: DialOptions & { readonly servername: string; readonly alpn: string; verify(socket: TLSSocket): void },
+): Promise<TLSSocket> {
+  const { servername, alpn } = options
+  const where = { address: formatHostPort(options.host, options.port), servername }
+  const tcp = await dialTcp(options)
+  const socket = connectTls({ socket: tcp, servername, ALPNProtocols: [alpn], rejectUnauthorized: false })
+  return await awaitConnected(socket, 'secureConnect', 'TLS handshake', where, options, () => {
+    if (socket.alpnProtocol !== alpn) throw netError('DIAL_ALPN', { ...where, alpn })
+    options.verify(socket)
+    return socket
+  })
+}
+
 function openTcp({ host, port, allowHalfOpen = false }: DialOptions): Socket {
   return connectTcp({
     host,

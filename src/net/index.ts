@@ -8,6 +8,7 @@ export { type ClientHello, parseClientHello } from './client-hello.ts'
 export {
   DIAL_TIMEOUT_MS,
   type DialOptions,
+  dialPinnedTls,
   dialSocket,
   dialTcp,
   dialTls,
@@ -25,10 +26,18 @@ export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
 export { MAX_PENDING_CONNECTIONS, PendingSlots } from './pending-slots.ts'
 export { RequestMemory } from './request-memory.ts'
+export { retireConnection } from './retirement.ts'
+export { RpcCaller } from './rpc-caller.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'
 export { FIRST_BYTE, ServerPort } from './server-port.ts'
-export { type ClientAgents, type ConnectionInfo, SERVER_PORT_LIMITS } from './server-port-options.ts'
+export {
+  type ClientAgents,
+  type ConnectionInfo,
+  JOIN_ALPN,
+  SERVER_PORT_LIMITS,
+  type WanTls,
+} from './server-port-options.ts'
 export {
   CIPHER_SUITES,
   clientAuthContextOf,

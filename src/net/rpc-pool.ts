@@ -15,6 +15,7 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, type Metrics, systemClock, type Timer, untilAborted } from '#base'
 import { netError } from './errors.ts'
+import { onRetired } from './retirement.ts'
 import { RpcCaller } from './rpc-caller.ts'
 import { RpcConnection as Connection } from './rpc-connection.ts'
 import { YamuxSession } from './yamux-session.ts'
@@ -233,6 +234,7 @@ export class RpcConnectionPool {
       )
       const stream = await untilAborted(dialled, either)
       this.#options.metrics?.count('hanse.rpc.pool.dialled')
+      onRetired(stream, () => (connection().calls === 0 ? this.#remove(connection()) : this.#forget(connection())))
       return new YamuxSession(stream, {
         role: 'client',
         clock: this.#clock,

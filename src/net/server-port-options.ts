@@ -2,6 +2,7 @@
  * Options of the server RPC port: address, TLS identity, limits and protocol handlers.
  */
 import type { Duplex } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
 import type { Clock, Logger, Metrics } from '#base'
 import { MAX_PENDING_CONNECTIONS } from './pending-slots.ts'
 import type { RequestMemory } from './request-memory.ts'
@@ -50,6 +51,28 @@ export interface ClientAgents {
   readonly admits: (uris: readonly string[]) => boolean
   /** Serves an agent that has no certificate yet. The stream is closed after a fixed timeout, even if it is active. */
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
+}
+
+/** The ALPN protocol with which a datacenter that has no certificate yet redeems an invitation. */
+export const JOIN_ALPN = 'hanse/join'
+
+/** Native TLS for the servers of other datacenters, whose identity and CAs can differ from the local ones. */
+export interface WanTls {
+  /** Returns the same object for as long as the content is unchanged. While undefined, connections are closed. */
+  identity(): TlsIdentity | undefined
+  /**
+   * Checks a client whose certificate chains to a trusted CA.
+   *
+   * @param own - the identity that this server presented
+   * @returns the reason to refuse the client, or undefined
+   */
+  admit(socket: TLSSocket, own: TlsIdentity): string | undefined
+  /** Whether a DNS SAN counts on a connection that the local CA has verified. */
+  isLocalName(name: string): boolean
+  /** Returns the identity to present for JOIN_ALPN, or undefined if this server accepts no invitations. */
+  joinIdentity(): TlsIdentity | undefined
+  /** Serves a JOIN_ALPN client. The stream is closed after a fixed timeout, even if it is active. */
+  serveJoin(stream: Duplex, info: ConnectionInfo): void
 }
 
 /** Connection limits of the port, by connection state. */
@@ -108,6 +131,8 @@ export interface ServerPortOptions {
    * certificate (protocol byte 7) is refused.
    */
   readonly clientAgents?: ClientAgents | undefined
+  /** If absent, native TLS uses `identity`. */
+  readonly wan?: WanTls | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>
   /** The memory budget for unread data on multiplexed connections. */

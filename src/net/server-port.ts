@@ -25,12 +25,16 @@ import { summarizeCertificate } from '#codec'
 import { isSignedByMeshCa, type MeshRoots, meshRootsIn } from './client-ca.ts'
 import { LimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
+import { peekOfferedProtocols } from './offered-protocols.ts'
 import { PendingConnections } from './pending-connections.ts'
+import { onRetired } from './retirement.ts'
 import {
   type ConnectionInfo,
+  JOIN_ALPN,
   SERVER_PORT_LIMITS,
   type ServerPortLimits,
   type ServerPortOptions,
+  type WanTls,
 } from './server-port-options.ts'
 import { clientAuthContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
@@ -71,9 +75,15 @@ const PROTOCOL_OF_ALPN = new Map<string, Protocol>([
 /** The limit and timeout for connections from client agents that are requesting a certificate. */
 const MAX_AUTO_ENCRYPT_CONNECTIONS = 128
 const AUTO_ENCRYPT_TIMEOUT_MS = 30_000
+/** The limit and timeout for connections that redeem an invitation. */
+const MAX_JOIN_CONNECTIONS = 32
+const JOIN_TIMEOUT_MS = 10_000
+const MUTUAL = { requestCert: true, rejectUnauthorized: true }
 
 /** Maximum batches of yamux frames processed per event-loop tick, across all multiplexed connections. */
 const BATCHES_PER_TICK = 16
+
+type OnWanSecure = (socket: TLSSocket, own: TlsIdentity) => void
 
 interface TlsServers {
   readonly identity: TlsIdentity
@@ -99,6 +109,8 @@ export class ServerPort {
   readonly #sessions = new Set<YamuxSession>()
   readonly #pending: PendingConnections
   readonly #autoEncrypt: PendingConnections
+  readonly #joining: PendingConnections
+  readonly #wanServers = new WeakMap<TlsIdentity, TlsServer>()
   readonly #scheduler = new TickBudget(BATCHES_PER_TICK)
   /** Established connections, by client. */
   readonly #established: FairSlots<Socket>
@@ -124,6 +136,12 @@ export class ServerPort {
       timeoutMs: AUTO_ENCRYPT_TIMEOUT_MS,
       clock: this.#clock,
       onRefused: (socket) => this.#refuse(socket, 'too slow to ask for a certificate, or too many who do'),
+    })
+    this.#joining = new PendingConnections({
+      limit: MAX_JOIN_CONNECTIONS,
+      timeoutMs: JOIN_TIMEOUT_MS,
+      clock: this.#clock,
+      onRefused: (socket) => this.#refuse(socket, 'too slow to redeem an invitation, or too many who do'),
     })
     this.#server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, (socket) =>
       this.#accept(socket),
@@ -223,6 +241,7 @@ export class ServerPort {
 
   #onFirstByte(socket: Socket, byte: number) {
     const native = byte >= FIRST_BYTE.firstNativeTls
+    if (native && this.#options.wan) return this.#acceptWan(socket, byte, this.#options.wan)
     const isAutoEncrypt = byte === FIRST_BYTE.tlsWithoutCertificate
     if (isAutoEncrypt && !this.#options.clientAgents) {
       return this.#refuse(socket, `first byte ${byte} is not served`, 'auto_encrypt.allow_tls is off')
@@ -241,6 +260,41 @@ export class ServerPort {
     }
     if (this.#options.verifyIncoming()) return this.#refuse(socket, 'not TLS, and verify_incoming is on')
     this.#byByte(socket, byte, infoOf(socket))
+  }
+
+  #acceptWan(socket: Socket, byte: number, wan: WanTls): void {
+    socket.unshift(Buffer.from([byte]))
+    socket.allowHalfOpen = false
+    const start = (identity: TlsIdentity | undefined, options: TlsOptions, onSecure: OnWanSecure) => {
+      if (!identity) return void socket.destroy()
+      try {
+        const server =
+          this.#wanServers.get(identity) ?? this.#tlsServer(identity, options, (tls) => onSecure(tls, identity))
+        this.#wanServers.set(identity, server)
+        server.emit('connection', socket)
+      } catch (error) {
+        this.#refuse(socket, 'cannot use certificate, key or CA', messageOf(error))
+      }
+    }
+    const asServer = () =>
+      start(wan.identity(), MUTUAL, (tls, own) => {
+        tls.on('error', () => {})
+        const reason = wan.admit(tls, own)
+        if (reason === undefined) this.#onNative(tls)
+        else this.#refuse(tls, 'client certificate not accepted', reason)
+      })
+    const joinIdentity = wan.joinIdentity()
+    if (!joinIdentity) return void asServer()
+    peekOfferedProtocols(socket, (alpn) => {
+      if (!alpn.includes(JOIN_ALPN)) return asServer()
+      start(joinIdentity, { requestCert: false, ALPNProtocols: [JOIN_ALPN] }, (tls) => {
+        tls.on('error', () => {})
+        this.#pending.markEstablished(tls)
+        this.#joining.add(tls)
+        this.#options.metrics?.count('hanse.server_port.accepted', 1, { protocol: 'join' })
+        wan.serveJoin(tls, infoOf(tls))
+      })
+    })
   }
 
   #byByte(stream: Socket, byte: number, info: ConnectionInfo) {
@@ -276,6 +330,7 @@ export class ServerPort {
     })
     this.#sessions.add(session)
     if (this.#leaving) this.#goAway(session)
+    onRetired(stream, () => session.goAway())
   }
 
   #refuse(socket: Socket, reason: string, detail = ''): void {
@@ -295,15 +350,14 @@ export class ServerPort {
     const same = known?.verifyIncoming === verifyIncoming && known.agentsCaPem === agentsCaPem
     if (same && sameIdentity(known.identity, identity)) return known
     try {
-      const mutual = { requestCert: true, rejectUnauthorized: true }
       const trustsAgents = { ...identity, caPem: `${identity.caPem}\n${agentsCaPem}`.trim() }
       const meshRoots = meshRootsIn(agentsCaPem, identity.caPem)
       this.#tls = {
         identity,
         agentsCaPem,
         verifyIncoming,
-        native: this.#tlsServer(identity, mutual, (socket) => this.#onNative(socket)),
-        inner: this.#tlsServer(trustsAgents, { ...mutual, rejectUnauthorized: verifyIncoming }, (socket) =>
+        native: this.#tlsServer(identity, MUTUAL, (socket) => this.#onNative(socket)),
+        inner: this.#tlsServer(trustsAgents, { ...MUTUAL, rejectUnauthorized: verifyIncoming }, (socket) =>
           this.#onInner(socket, meshRoots),
         ),
         withoutCertificate: this.#tlsServer(identity, { requestCert: false }, (socket) => this.#onAutoEncrypt(socket)),
@@ -318,8 +372,8 @@ export class ServerPort {
   #tlsServer(identity: TlsIdentity, verifyOptions: TlsOptions, onSecure: (socket: TLSSocket) => void): TlsServer {
     const server = createTlsServer({
       ...clientAuthContextOf(identity),
-      ...verifyOptions,
       ALPNProtocols: [...PROTOCOL_OF_ALPN.keys()],
+      ...verifyOptions,
     })
     server.on('secureConnection', (socket) => {
       socket.allowHalfOpen = true
@@ -358,7 +412,9 @@ export class ServerPort {
       this.#refuse(socket, 'client certificate is not for a client agent', info.peerUris.join(', '))
       return
     }
-    this.#firstByte(socket, (byte) => this.#byByte(socket, byte, { ...info, clientAgent }))
+    // The local CA can be this datacenter's own, so it never vouches for the servers of another datacenter.
+    const peerNames = info.peerNames.filter((name) => this.#options.wan?.isLocalName(name) ?? true)
+    this.#firstByte(socket, (byte) => this.#byByte(socket, byte, { ...info, peerNames, clientAgent }))
   }
 
   #onAutoEncrypt(socket: TLSSocket): void {

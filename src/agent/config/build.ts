@@ -3,6 +3,7 @@
  * that involve several keys are checked in validate.ts.
  */
 import { parseLogLevel } from '#base'
+import { PENDING_PRIMARY } from '#federation'
 import { buildAcl } from './build-acl.ts'
 import { buildAuditLog, buildBackup } from './build-backup.ts'
 import { buildCaConfig, buildCaFiles, buildClusterId } from './build-ca.ts'
@@ -42,6 +43,7 @@ export interface BuildInput {
 export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput): RuntimeConfig {
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
+  const invitationFile = reader.text('federation.invitation_file')
   const expect = reader.number('bootstrap_expect')
   const allowTls = reader.bool('auto_encrypt.allow_tls')
   const nodeName = reader.string('node_name') ?? machine.hostname()
@@ -51,7 +53,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
   const joinAddresses = (key: string) => buildJoinAddresses(key, { reader, machine, problems })
   return {
     datacenter,
-    primaryDatacenter: primaryDatacenter === '' ? datacenter : primaryDatacenter,
+    primaryDatacenter: primaryDatacenter || (invitationFile === '' ? datacenter : PENDING_PRIMARY),
     nodeName,
     nodeId: reader.string('node_id')?.toLowerCase(),
     nodeMeta: reader.stringMap('node_meta'),
@@ -104,6 +106,13 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     retryJoinIntervalMs: reader.durationMs('retry_interval'),
     retryJoinMaxAttempts: reader.number('retry_max'),
     primaryGateways: joinAddresses('primary_gateways'),
+    federation: {
+      invitationFile,
+      serverCa: {
+        certFile: reader.text('federation.server_ca.cert_file'),
+        keyFile: reader.text('federation.server_ca.key_file'),
+      },
+    },
     autoEncrypt: { allowTls },
     connect: {
       // auto_encrypt needs the mesh CA, which signs the certificates of client agents.

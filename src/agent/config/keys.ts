@@ -82,6 +82,19 @@ const JOIN_KEYS: KeyTable = {
     default: 0,
   }),
   primary_gateways: used('strings', 'In a secondary: `host:port` of the primary’s mesh gateways'),
+  federation: section('Trust between datacenters. This section is specific to Hanse', {
+    invitation_file: used(
+      'string',
+      'File with the output of `hanse federation invite`, with which this datacenter joins. It replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may appear later, and is not needed after the join',
+    ),
+    server_ca: section(
+      'In the primary: your own CA for the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
+      {
+        cert_file: used('string', 'CA certificate (PEM), optionally followed by its chain'),
+        key_file: used('string', 'Private key of that certificate (PEM)'),
+      },
+    ),
+  }),
   auto_encrypt: section('Automatic TLS certificates for Consul client agents', {
     allow_tls: used('bool', 'Issue certificates to agents that set `auto_encrypt.tls`. Implies `connect.enabled`', {
       default: false,

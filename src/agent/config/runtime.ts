@@ -266,6 +266,11 @@ export interface RuntimeConfig {
   /** Maximum number of `retry_join` attempts. 0 retries forever. */
   readonly retryJoinMaxAttempts: number
   readonly primaryGateways: readonly string[]
+  /** Paths, each of which is empty if unset. */
+  readonly federation: {
+    readonly invitationFile: string
+    readonly serverCa: { readonly certFile: string; readonly keyFile: string }
+  }
   /** Whether this server issues TLS certificates to client agents. */
   readonly autoEncrypt: { readonly allowTls: boolean }
   readonly connect: {

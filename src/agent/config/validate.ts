@@ -179,7 +179,12 @@ function validateFederation(rules: ValidationContext): void {
     )
   }
   if (config.nodeName.includes('/')) invalid(rules, 'node_name', `"${config.nodeName}" must not contain "/"`)
+  const { invitationFile, serverCa } = config.federation
+  if ((serverCa.certFile === '') !== (serverCa.keyFile === '')) {
+    conflict(rules, '"federation.server_ca"', 'it requires both "cert_file" and "key_file"')
+  }
   if (!throughGateways) {
+    if (invitationFile !== '' || serverCa.certFile !== '') conflict(rules, '"federation"', `it requires ${flag}`)
     if (config.primaryGateways.length > 0)
       warnings.push(`"primary_gateways" has no effect without ${flag.replaceAll('"', '')}`)
     return
@@ -202,7 +207,7 @@ function validateFederation(rules: ValidationContext): void {
   }
   if (config.ports.serfWan === -1)
     conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled, but WAN federation requires it')
-  if (!isPrimary && config.primaryGateways.length === 0) {
+  if (!isPrimary && config.primaryGateways.length === 0 && invitationFile === '') {
     warnings.push(
       `"primary_gateways" is empty: datacenter "${config.datacenter}" cannot find its primary "${config.primaryDatacenter}"`,
     )

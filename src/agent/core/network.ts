@@ -4,8 +4,8 @@
  * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
 import { formatHostPort } from '#base'
-import type { Endpoints } from '#endpoints'
-import { createWanLink, LocalServers, type WanLink } from '#federation'
+import { type Endpoints, withLivePrimary } from '#endpoints'
+import { createWanLink, type InvitationService, LocalServers, WanIdentity, type WanLink } from '#federation'
 import type { Gossip } from '#gossip'
 import { GrpcPorts, type ServerPort } from '#net'
 import type { State } from '#state'
@@ -27,12 +27,13 @@ export interface CoreNetwork {
   readonly gossip: Gossip
   /** The transport to other datacenters. */
   readonly link: WanLink
+  readonly wanIdentity: WanIdentity
   /** RPC client for the datacenter's other servers. */
   readonly calls: LocalServers
   /** Resolves when every LAN join address has been tried once. */
   readonly joined: Promise<void>
   /** Starts serving RPCs. Until this is called, RPCs are rejected without being processed, and clients retry. */
-  open(parts: { readonly endpoints: Endpoints; readonly state: State }): void
+  open(parts: { readonly endpoints: Endpoints; readonly state: State; readonly invitations: InvitationService }): void
   /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>
 }
@@ -45,13 +46,21 @@ export async function startNetwork(
 ): Promise<CoreNetwork> {
   const { config, identity, tls } = options
   const { logSink, metrics, clock, random } = dependencies
-  const { datacenter, primaryDatacenter, domain } = config
+  const { datacenter, domain } = config
   const primaryGateways = config.primaryGateways.map(parseGateway)
-  const link = createWanLink(
-    { datacenter, primaryDatacenter, domain, primaryGateways },
-    { identity, clock, random, log: logSink.logger('agent.server.wan'), metrics },
-  )
+  const log = logSink.logger('agent.server.wan')
+  const expectsInvitation = config.federation.invitationFile !== ''
+  const wanIdentity = new WanIdentity({ datacenter, domain, expectsInvitation, local: identity, clock, log })
+  const link = createWanLink(withLivePrimary(config, { datacenter, domain, primaryGateways }), {
+    identity: () => wanIdentity.current(),
+    admit: (socket, own, dialed) => wanIdentity.admit(socket, own, dialed),
+    clock,
+    random,
+    log,
+    metrics,
+  })
   const answering = new ServerPortHandlers(link.gate)
+  answering.connect({ wanIdentity })
   const drain = new Drain()
   const serverPort = started.add(await listen(options, dependencies, answering, drain), (port) => port.close())
   const { port } = serverPort.address
@@ -87,6 +96,7 @@ export async function startNetwork(
     grpc,
     gossip,
     link,
+    wanIdentity,
     calls,
     joined: join.tried,
     open: (parts) => answering.connect(parts),

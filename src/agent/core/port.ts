@@ -11,7 +11,15 @@ import {
   TRUST_BUNDLES_PATH,
   TrustBundles,
 } from '#endpoints'
-import { datacenterOfCertificate, isServerCertificate, type WanLink } from '#federation'
+import {
+  datacenterOfCertificate,
+  type InvitationService,
+  isServerCertificate,
+  MAX_REDEEM_BYTES,
+  REDEEM_METHOD,
+  type WanIdentity,
+  type WanLink,
+} from '#federation'
 import type { Gossip } from '#gossip'
 import {
   type ConnectionInfo,
@@ -23,6 +31,7 @@ import {
   serveGrpc,
   serveRpcStream,
   UnknownMethodError,
+  type WanTls,
 } from '#net'
 import type { State } from '#state'
 import type { Drain } from '../drain.ts'
@@ -40,6 +49,8 @@ interface CallLimits {
 
 /** The only RPC that a client agent may call before it has a certificate. */
 const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
+/** The only RPC that a joining datacenter may call before it has a certificate. */
+const JOINING_CALL_LIMITS: CallLimits = { method: REDEEM_METHOD, maxBodyBytes: MAX_REDEEM_BYTES }
 
 /**
  * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
@@ -49,6 +60,8 @@ export class ServerPortHandlers {
   gossip: Gossip | undefined
   endpoints: Endpoints | undefined
   state: State | undefined
+  wanIdentity: WanIdentity | undefined
+  invitations: InvitationService | undefined
   readonly gate: WanLink['gate']
 
   constructor(gate: WanLink['gate']) {
@@ -56,10 +69,8 @@ export class ServerPortHandlers {
   }
 
   /** Attaches components that are ready to serve. */
-  connect({ gossip = this.gossip, endpoints = this.endpoints, state = this.state }: Partial<ServerPortHandlers>): void {
-    this.gossip = gossip
-    this.endpoints = endpoints
-    this.state = state
+  connect(ready: Partial<ServerPortHandlers>): void {
+    Object.assign(this, ready)
   }
 }
 
@@ -115,7 +126,15 @@ export async function listen(
   // Until the store is open, this server does not know which datacenters were evicted.
   const wanGossip = () =>
     parts.gate.isInformed || !config.connect.enableMeshGatewayWanFederation ? parts.gossip : undefined
+  const wan: WanTls = {
+    identity: () => parts.wanIdentity?.current(),
+    admit: (socket, own) => (parts.wanIdentity ? parts.wanIdentity.admit(socket, own) : 'the server is starting'),
+    isLocalName: (name) => parts.wanIdentity?.isLocalName(name) ?? false,
+    joinIdentity: () => parts.invitations?.joinIdentity(),
+    serveJoin: (stream, info) => serveCalls(stream, info, JOINING_CALL_LIMITS),
+  }
   const port = new ServerPort({
+    wan: config.connect.enableMeshGatewayWanFederation ? wan : undefined,
     memory,
     host: config.listen.server,
     port: config.ports.server,

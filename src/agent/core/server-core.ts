@@ -20,6 +20,7 @@ import { UsageGauges } from '../usage-gauges.ts'
 import { createBackups } from './backups.ts'
 import { openDatacenterState, openStandaloneStore } from './data.ts'
 import { makeEndpoints } from './endpoints.ts'
+import { createInvitations } from './invitations.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
 import { Leadership } from './leadership.ts'
 import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
@@ -101,11 +102,13 @@ export async function startServerCore(
         ...(backups?.problems() ?? []),
         ...meshCaProblems(ca),
         ...tokenProblems(federation.trust),
+        ...invitations.problems(),
       ],
       log: logSink.logger('agent.federation'),
     },
   )
   addTokenTrust(federation.trust)
+  const invitations = createInvitations(options, federation, network)
   const leadership = new Leadership(
     { address: rpcAddress, nodeId, name: nodeName },
     { engine, clock, log, metrics, announce: () => announceLeader(gossip, nodeName, log) },
@@ -154,7 +157,7 @@ export async function startServerCore(
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()
   started.add(network, (open) => open.drain())
-  const open = () => network.open({ endpoints, state })
+  const open = () => network.open({ endpoints, state, invitations })
   return {
     ...parts,
     primary,

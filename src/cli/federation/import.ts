@@ -31,7 +31,11 @@ const PUBLIC_MODE = 0o644
  * override these settings.
  */
 const SETTINGS_FILE = 'federation.json'
-const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', kept: 'Kept', replaced: 'Replaced' }
+export const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = {
+  saved: 'Saved',
+  kept: 'Kept',
+  replaced: 'Replaced',
+}
 
 /** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()` */
 function usableSecret(text: string, source: string, datacenter: string): FederationSecret {

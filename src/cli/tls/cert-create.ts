@@ -67,8 +67,9 @@ export interface CertificateOwner {
 export function certificateContents(
   { kind, datacenter, node }: CertificateOwner,
   flags: Flags,
+  domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN,
 ): Omit<CertificateOptions, 'ca'> {
-  const name = `${kind}.${datacenter}.${flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN}`
+  const name = `${kind}.${datacenter}.${domain}`
   return {
     commonName: name,
     dnsNames: [

@@ -78,6 +78,8 @@ export const ServerCA = struct('ServerCA', {
   Source: string,
   /** Whether the primary issues server certificates from this CA. */
   Active: bool,
+  /** Whether every member must get its certificate from this CA. Otherwise only invited members do. */
+  Exclusive: bool,
 })
 export type ServerCA = ReturnType<typeof ServerCA.of>
 
@@ -167,6 +169,8 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   /** The CA and the expiry of the certificate that the server presents to other datacenters. */
   ServerCAID: string,
   CertificateNotAfter: time,
+  /** The member ID in that certificate; empty unless the primary has issued it. */
+  CertificateMemberID: string,
   TrustedServerCAs: list(string),
   /** The SHA-256 hash, in hex, of the member credential or replication token in use. */
   CredentialHash: string,

@@ -7,6 +7,7 @@
  * Source: docs/protocol/federation.md §4, docs/protocol/rpc.md §2.
  */
 import type { Duplex } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
 import { formatHostPort, type Random } from '#base'
 import { dialTls, isLocalLimitError, netError, type TlsIdentity } from '#net'
 import type { DatacenterGate } from '../wan/datacenter-gate.ts'
@@ -31,8 +32,10 @@ export interface DialerDependencies {
   readonly reachability: Reachability
   readonly gate: DatacenterGate
   readonly random: Random
-  /** Returns this server's TLS identity; undefined while no certificate is configured. */
+  /** Returns this server's WAN identity; undefined while it has no certificate for other datacenters. */
   readonly identity: () => TlsIdentity | undefined
+  /** Checks a server whose certificate chains to a trusted CA. @returns the reason to refuse it, or undefined */
+  readonly admit?: (socket: TLSSocket, own: TlsIdentity, datacenter: string) => string | undefined
 }
 
 interface ConnectOptions {
@@ -88,7 +91,7 @@ export class RemoteDialer {
     const { locator, reachability, random, identity, gate } = this.#dependencies
     if (gate.refuses(server.datacenter)) throw netError('NO_PATH_TO_DATACENTER', server)
     const own = identity()
-    if (!own) throw this.unreachable(server.datacenter, [], 'this server has no certificate configured')
+    if (!own) throw this.unreachable(server.datacenter, [], 'this server has no certificate for other datacenters yet')
     const outcomeOf = (address: string) => reachability.route(server.datacenter, address)
     const gateways = locator.candidates(server.datacenter, random, outcomeOf).slice(0, MAX_GATEWAYS_TRIED)
     const tried: string[] = []
@@ -141,18 +144,22 @@ export class RemoteDialer {
     }
   }
 
-  #connect(
+  async #connect(
     server: RemoteServer,
     gateway: { readonly host: string; readonly port: number },
     { alpn, identity, signal, halfOpen = false }: ConnectOptions,
   ): Promise<Duplex> {
     const name = this.serverName(server)
-    return dialTls({
+    const socket = await dialTls({
       ...{ ...gateway, alpn, identity, servername: name, verifyName: name },
       timeoutMs: DIAL_TIMEOUT_MS,
       allowHalfOpen: halfOpen,
       ...(signal ? { signal } : {}),
     })
+    const reason = this.#dependencies.admit?.(socket, identity, server.datacenter)
+    if (reason === undefined) return socket
+    socket.destroy()
+    throw netError('DIAL_TLS', { address: formatHostPort(gateway.host, gateway.port), servername: name, reason })
   }
 
   unreachable(datacenter: string, gateways: readonly string[], reason: string, cause?: unknown): Error {

@@ -6,7 +6,7 @@ import { activeMember, activeMembers, isFormerMember, withMember } from '#ca'
 import { FederationMember, type FederationTrust } from '#codec'
 
 /** Limits the record, which every datacenter stores as one value. */
-const MAX_ACTIVE_MEMBERS = 512
+export const MAX_ACTIVE_MEMBERS = 512
 const MAX_REPLICATION_ACCESSORS = 16
 
 export interface RegistrationSources {

@@ -45,7 +45,7 @@ export class LocalServers {
     this.#dependencies = dependencies
     const { clock, metrics } = dependencies
     this.#pool = new RpcConnectionPool({
-      dial: (target, alpn, signal) => this.#dial(target.address ?? '', alpn, signal),
+      dial: (target, _alpn, signal) => this.#dial(target.address ?? '', signal),
       clock,
       metrics,
     })
@@ -60,16 +60,17 @@ export class LocalServers {
     this.#pool.close()
   }
 
-  async #dial(address: string, alpn: string, signal: AbortSignal): Promise<Duplex> {
+  async #dial(address: string, signal: AbortSignal): Promise<Duplex> {
     const at = parseHostPort(address, 0)
     if (!at || at.port === 0) throw federationError('LOCAL_SERVER_ADDRESS', { address })
     const identity = this.#dependencies.identity()
-    if (identity && identity.caPem.trim() !== '') {
-      const servername = `server.${this.#options.datacenter}.${this.#options.domain}`
-      const verifyName = this.#options.verifyName() ? servername : undefined
-      return dialTls({ ...at, servername, verifyName, alpn, identity, signal })
-    }
-    const socket = await dialTcp({ ...at, signal })
+    const servername = `server.${this.#options.datacenter}.${this.#options.domain}`
+    const verifyName = this.#options.verifyName() ? servername : undefined
+    // TLS starts after a protocol byte, because with native TLS the other server presents its WAN identity.
+    const socket =
+      identity && identity.caPem.trim() !== ''
+        ? await dialTls({ ...at, servername, verifyName, tlsByte: true, identity, signal })
+        : await dialTcp({ ...at, signal })
     socket.write(Buffer.from([FIRST_BYTE.multiplex]))
     return socket
   }

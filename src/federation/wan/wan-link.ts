@@ -5,8 +5,8 @@
  * They are created before the rest of federation, because the WAN router depends on gossip's member list.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
-import type { TlsIdentity } from '#net'
-import { RemoteDialer } from '../gateways/dialer.ts'
+import { withLivePrimary } from '#endpoints'
+import { type DialerDependencies, RemoteDialer } from '../gateways/dialer.ts'
 import { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { Reachability } from '../gateways/reachability.ts'
 import { DatacenterGate } from './datacenter-gate.ts'
@@ -20,8 +20,7 @@ export interface WanLinkOptions {
   readonly primaryGateways: readonly { readonly host: string; readonly port: number }[]
 }
 
-export interface WanLinkDependencies {
-  readonly identity: () => TlsIdentity | undefined
+export interface WanLinkDependencies extends Pick<DialerDependencies, 'identity' | 'admit'> {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -39,10 +38,10 @@ export interface WanLink {
 
 /** Creates the components, which are idle until used. */
 export function createWanLink(options: WanLinkOptions, dependencies: WanLinkDependencies): WanLink {
-  const { datacenter, primaryDatacenter, domain, primaryGateways } = options
-  const locator = new GatewayLocator({ datacenter, primaryDatacenter, configured: primaryGateways })
+  const { datacenter, primaryGateways } = options
+  const locator = new GatewayLocator(withLivePrimary(options, { datacenter, configured: primaryGateways }))
   const reachability = new Reachability(dependencies.clock)
   const gate = new DatacenterGate(dependencies.clock)
-  const dialer = new RemoteDialer({ domain, primaryDatacenter }, { ...dependencies, locator, reachability, gate })
+  const dialer = new RemoteDialer(options, { ...dependencies, locator, reachability, gate })
   return { locator, reachability, gate, dialer, carrier: new GatewayWanCarrier({ ...dependencies, dialer }) }
 }

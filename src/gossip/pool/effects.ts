@@ -63,6 +63,7 @@ export type CoreEvent =
   /** A query event. To respond, pass its `id` to PoolCore.respond(). */
   | (QueryEvent & { readonly id: number })
   | MismatchEvent
+  | { readonly type: 'keyring' }
 
 /** An action that the driver must perform after a step of the core. */
 export type Effect =

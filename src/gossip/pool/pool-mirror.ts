@@ -144,6 +144,10 @@ export class PoolMirror implements GossipPool {
     return this.#request({ op: 'keys', operation, key, relayFactor: options.relayFactor ?? 0 }, 'keys')
   }
 
+  localKeys(replacement: readonly string[] = []): Promise<readonly string[]> {
+    return this.#request({ op: 'localKeys', replacement }, 'localKeys')
+  }
+
   coordinate(): Coordinate {
     return this.#coordinates.get(this.localName) ?? originCoordinate()
   }

@@ -21,6 +21,7 @@ import type { Coordinate } from '../serf/coordinates.ts'
 import type { FromThread, PoolReply, PoolRequest } from '../thread-messages.ts'
 import type { WanRestrictions } from '../wan/restrictions.ts'
 import { wanRoute } from '../wan/wan-route.ts'
+import { parseGossipKey } from '../wire/keyring.ts'
 import type { PacketLayers } from '../wire/packet.ts'
 import type { Destination, Effect, Input } from './effects.ts'
 import { resolveJoinAddress } from './join-address.ts'
@@ -159,6 +160,7 @@ export class Pool {
         return
       case 'saveKeyring':
         saveKeyring(effect.keysBase64)
+        post({ kind: 'event', pool: this.name, event: { type: 'keyring' } })
         return
       case 'count':
         count(effect.metric, effect.by)
@@ -282,9 +284,20 @@ export class Pool {
         const key = Buffer.from(request.key, 'base64')
         return { op: 'keys', value: await this.#callCore((core, done) => core.keys(operation, key, relayFactor, done)) }
       }
+      case 'localKeys':
+        return { op: 'localKeys', value: this.#localKeys(request.replacement) }
       case 'stats':
         return { op: 'stats', value: this.core.stats() }
     }
+  }
+
+  #localKeys(replacement: readonly string[]): readonly string[] {
+    const { keyring } = this.#layers
+    if (keyring && replacement.length > 0) {
+      keyring.replace(replacement.map(parseGossipKey))
+      this.#execute({ kind: 'saveKeyring', keysBase64: keyring.keys.map((key) => key.base64) })
+    }
+    return keyring?.keys.map((key) => key.base64) ?? []
   }
 
   #callCore<T>(start: (core: PoolCore, done: (value: T) => void) => void): Promise<T> {

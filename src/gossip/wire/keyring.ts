@@ -72,6 +72,11 @@ export class Keyring {
     return this.#keys[0]!
   }
 
+  /** @param keys - primary first; at least one */
+  replace(keys: readonly GossipKey[]): void {
+    this.#keys = new Keyring(keys).#keys
+  }
+
   has(base64: string): boolean {
     return this.#indexOf(Buffer.from(base64, 'base64')) >= 0
   }

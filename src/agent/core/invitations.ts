@@ -1,0 +1,24 @@
+/**
+ * Wires a server's WAN identity, invitations and server certificates to the federation.
+ */
+import { type Federation, InvitationService } from '#federation'
+import { parseGateway } from '../gateway-addresses.ts'
+import type { CoreNetwork } from './network.ts'
+import type { CoreOptions } from './options.ts'
+
+/** Call this before the endpoints are created, because it registers RPC operations. */
+export function createInvitations(
+  { config, identity, primary }: CoreOptions,
+  federation: Federation,
+  { wanIdentity }: CoreNetwork,
+): InvitationService {
+  return new InvitationService(federation.trust, {
+    ...config.federation,
+    domain: config.domain,
+    enabled: config.connect.enableMeshGatewayWanFederation,
+    acls: config.acl.enabled,
+    local: identity,
+    wanIdentity,
+    retryPrimary: () => federation.usePrimaryGateways(primary.gateways.map(parseGateway)),
+  })
+}

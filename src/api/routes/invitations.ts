@@ -1,0 +1,61 @@
+/**
+ * The routes with which a datacenter joins by invitation, and the export of the servers' CA for the federation secret.
+ */
+import {
+  GrantBody,
+  GrantRequest,
+  InviteBody,
+  InviteReply,
+  InviteRequest,
+  JoinBody,
+  JoinReply,
+  JoinRequest,
+  type Kind,
+  ServerCAExport,
+  ServerCARequest,
+} from '#codec'
+import { type ApiRequest, decodeBody } from '../http/request.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
+import { call, type Route } from '../http/route.ts'
+import type { RouteContext } from './read-route.ts'
+
+/** Enough for an invitation, or for the longest list of prefixes. */
+const MAX_BODY_BYTES = 32 * 1024
+
+async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {
+  return decodeBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })
+}
+
+export function invitationRoutes({ endpoints }: RouteContext): Route[] {
+  /** The federation owns these operations, and registers them with the endpoints. */
+  const run = (name: string, args: object, request: ApiRequest) => {
+    const operation = [...endpoints.operations].find((each) => each.name === name)
+    if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
+    return endpoints.call(operation, args, request)
+  }
+  const respond = async <R>(reply: Kind<R>, name: string, args: object, request: ApiRequest) =>
+    jsonResponse(reply.toJson((await run(name, args, request)) as R), request.pretty)
+
+  const invite = call(async (request) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(InviteBody, 'InviteBody', request)
+    return await respond(InviteReply, 'Federation.Invite', InviteRequest.of({ Member, ...rest }), request)
+  })
+  const join = call(async (request) => {
+    const { Invitation: SecretInvitation } = await bodyOf(JoinBody, 'JoinBody', request)
+    return await respond(JoinReply, 'Federation.Join', JoinRequest.of({ SecretInvitation }), request)
+  })
+  const grant = call(async (request) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(GrantBody, 'GrantBody', request)
+    await run('Federation.Grant', GrantRequest.of({ Member, ...rest }), request)
+    return EMPTY_RESPONSE
+  })
+  const serverCa = call((request) =>
+    respond(ServerCAExport, 'Federation.ExportServerCA', ServerCARequest.of(), request),
+  )
+  return [
+    { pattern: '/v1/federation/invitation', methods: { PUT: invite }, rejectsParams: 'nothing' },
+    { pattern: '/v1/federation/join', methods: { PUT: join }, rejectsParams: 'nothing' },
+    { pattern: '/v1/federation/grant', methods: { PUT: grant }, rejectsParams: 'nothing' },
+    { pattern: '/v1/federation/server-ca', methods: { GET: serverCa }, rejectsParams: 'nothing' },
+  ]
+}

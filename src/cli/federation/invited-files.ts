@@ -1,0 +1,94 @@
+/**
+ * The configuration directory of a datacenter that joins by invitation. Its CA, gossip key and management token are
+ * generated here and never leave the datacenter. Those that the directory already has are kept.
+ */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { systemRandom, uuid } from '#base'
+import { createCertificate, createCertificateAuthority } from '#codec'
+import { federationSettings, type Invitation, renderInvitation } from '#federation'
+import { readTextFile } from '../api-flags.ts'
+import type { Flags } from '../command.ts'
+import { cliError } from '../errors.ts'
+import type { NewFile } from '../file-set.ts'
+import { certificateContents } from '../tls/cert-create.ts'
+
+export const MANAGEMENT_TOKEN_FILE = 'management.token'
+const SECRET_MODE = 0o600
+const PUBLIC_MODE = 0o644
+
+interface EarlierSettings {
+  readonly datacenter?: string
+  readonly encrypt?: string
+  readonly federation?: object
+  readonly acl?: { readonly tokens?: { readonly local_management?: string } }
+}
+
+const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : undefined)
+
+/** @throws ARGUMENTS if the directory belongs to another datacenter, or to one that joined with the secret */
+function earlierSettings(path: string, datacenter: string): EarlierSettings {
+  const text = presentText(path)
+  if (text === undefined) return {}
+  const refused = (reason: string) => cliError('ARGUMENTS', { message: `Cannot replace "${path}": ${reason}` })
+  let settings: EarlierSettings
+  try {
+    settings = Object(JSON.parse(text))
+  } catch {
+    throw refused('it is not JSON')
+  }
+  if (settings.datacenter !== datacenter) throw refused(`it does not configure datacenter "${datacenter}"`)
+  if (settings.federation) return settings
+  throw refused('it was written for the federation secret. To convert the datacenter, run this without -config-dir')
+}
+
+/** @returns the files, and whether the directory already contains this invitation */
+export function invitedFiles(
+  invitation: Invitation,
+  directory: string,
+  flags: Flags,
+): { readonly files: readonly NewFile[]; readonly isKnown: boolean } {
+  const { datacenter, domain, acls } = invitation
+  const at = (name: string) => join(directory, name)
+  const name = `${datacenter}-server-${domain}-0`
+  const tls = { ca: at(`${domain}-agent-ca.pem`), cert: at(`${name}.pem`), key: at(`${name}-key.pem`) }
+  const [caKey, invitationFile, settingsFile] = [
+    at(`${domain}-agent-ca-key.pem`),
+    at('invitation'),
+    at('federation.json'),
+  ]
+  const earlier = earlierSettings(settingsFile, datacenter)
+  const ca = earlier.federation
+    ? { certPem: readTextFile(tls.ca), keyPem: readTextFile(caKey) }
+    : createCertificateAuthority({ domain })
+  const contents = certificateContents({ kind: 'server', datacenter, node: '*' }, flags, domain)
+  const pair = createCertificate({ ca, ...contents })
+  const token = earlier.acl?.tokens?.local_management ?? uuid(systemRandom)
+  const {
+    primary_datacenter: _primary,
+    primary_gateways: _gateways,
+    acl,
+    ...common
+  } = federationSettings({
+    ...{ datacenter, primaryDatacenter: invitation.primary, primaryGateways: [], acls, tls },
+    gossipKey: invitation.encrypted ? (earlier.encrypt ?? systemRandom.bytes(32).toString('base64')) : undefined,
+    replicationToken: undefined,
+  })
+  const settings = {
+    ...common,
+    domain,
+    federation: { invitation_file: invitationFile },
+    ...(acls && { acl: { ...Object(acl), tokens: { local_management: token } } }),
+  }
+  const line = `${renderInvitation(invitation)}\n`
+  const files = [
+    { path: tls.ca, text: ca.certPem, mode: PUBLIC_MODE },
+    { path: caKey, text: ca.keyPem, mode: SECRET_MODE },
+    { path: tls.cert, text: pair.certPem, mode: PUBLIC_MODE },
+    { path: tls.key, text: pair.keyPem, mode: SECRET_MODE },
+    { path: invitationFile, text: line, mode: SECRET_MODE },
+    ...(acls ? [{ path: at(MANAGEMENT_TOKEN_FILE), text: `${token}\n`, mode: SECRET_MODE }] : []),
+    { path: settingsFile, text: `${JSON.stringify(settings, undefined, 2)}\n`, mode: SECRET_MODE },
+  ]
+  return { files, isKnown: presentText(invitationFile) === line }
+}

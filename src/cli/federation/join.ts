@@ -1,0 +1,70 @@
+/**
+ * `hanse federation join`: redeems an invitation in a running datacenter, or writes the configuration directory of a new
+ * datacenter, whose server redeems the invitation when it starts.
+ */
+import { resolve } from 'node:path'
+import { systemClock } from '#base'
+import { JoinReply } from '#codec'
+import { joinError, parseInvitation } from '#federation'
+import { withAgent } from '../agent-api.ts'
+import { CLIENT_FLAGS } from '../api-flags.ts'
+import type { Command } from '../command.ts'
+import { cliError } from '../errors.ts'
+import { writeFileSet } from '../file-set.ts'
+import { readText } from '../input.ts'
+import { CERTIFICATE_FLAGS } from '../tls/cert-create.ts'
+import { OUTCOME_LABELS } from './import.ts'
+import { invitedFiles, MANAGEMENT_TOKEN_FILE } from './invited-files.ts'
+
+const JOIN = { path: '/v1/federation/join', kind: JoinReply } as const
+const { domain: _, ...LOCAL_CERTIFICATE_FLAGS } = CERTIFICATE_FLAGS
+
+export const command: Command = {
+  name: 'federation join',
+  help: `With -config-dir, writes the configuration directory of a new datacenter, to be loaded with \`hanse agent -config-dir\`. The server
+joins when it starts, which must be before the invitation expires. The directory contains the invitation, a CA, server certificate and
+gossip key that only this datacenter uses and, with ACLs, its local management token in ${MANAGEMENT_TOKEN_FILE}. Copy the directory to
+each further server. Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
+
+Without -config-dir, the running datacenter at -http-addr redeems the invitation. This converts a secondary that joined with the
+federation secret, without downtime, or readmits a member whose certificate has expired. With ACLs, it needs a token with acl:write
+and operator:write.`,
+  flags: {
+    'invitation-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'File with the output of `hanse federation invite`; - reads standard input (required)',
+    },
+    'config-dir': { kind: 'string', value: 'directory', help: 'Output directory for a new datacenter' },
+    force: { kind: 'bool', help: 'Overwrite existing files' },
+    ...LOCAL_CERTIFICATE_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  async run(context) {
+    const { flags, print } = context
+    const file = flags.string('invitation-file')
+    if (!file) throw cliError('FLAG_VALUE', { flag: 'invitation-file', value: '', wanted: 'a file' })
+    // An invitation that is given in place of the file name must not appear in an error.
+    if (file.startsWith('hanse-invite-') && file.length > 255) {
+      throw cliError('ARGUMENTS', { message: '-invitation-file takes the name of a file, not the invitation itself' })
+    }
+    const text = await readText(file === '-' ? file : `@${file}`, context)
+    const invitation = parseInvitation(text, file === '-' ? 'on standard input' : file)
+    const directory = flags.string('config-dir')
+    if (directory === undefined) {
+      return withAgent(context, async (agent) => {
+        const { Datacenter, Primary } = await agent.write('Error joining', 'PUT', JOIN, { Invitation: text })
+        print(`Datacenter "${Datacenter}" has joined the federation of primary "${Primary}" by invitation.`)
+        return 0
+      })
+    }
+    const { files, isKnown } = invitedFiles(invitation, resolve(directory), flags)
+    const { datacenter, expiresAtMs } = invitation
+    if (!isKnown && expiresAtMs <= systemClock.wallMs()) {
+      throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(expiresAtMs).toISOString() })
+    }
+    const outcomes = writeFileSet(files, { replace: flags.bool('force') })
+    for (const [index, { path }] of files.entries()) print(`==> ${OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
+    return 0
+  },
+}

@@ -1,0 +1,202 @@
+/**
+ * Renews the certificate of a member's servers, together with its member credential.
+ *
+ * The member's leader stores the new key and credential before it sends their public parts, so it can repeat the request
+ * after a crash. The primary accepts both credentials until the member's servers report the new one (settlement.ts).
+ */
+import { createPublicKey } from 'node:crypto'
+import { credentialHash } from '#base'
+import { activeMember, withMember } from '#ca'
+import { type FederationMember, type FederationTrust, RenewReply, RenewRequest } from '#codec'
+import { MEMBER_CREDENTIAL } from '#endpoints'
+import type { WriteTx } from '#state'
+import { type JoinContext, read, recordProblem } from '../join/context.ts'
+import { joinError } from '../join/errors.ts'
+import { memberOperation } from '../member-authorization.ts'
+import { runningRotation } from '../rotation/rotation-record.ts'
+import {
+  DAY_MS,
+  firstCertificate,
+  isSignedBy,
+  issueServerCertificate,
+  newServerKey,
+  requestedKey,
+  serverCsr,
+} from './server-certificates.ts'
+import {
+  activeServerCa,
+  type IssuedIdentity,
+  issuedIdentity,
+  jsonSecret,
+  putJsonSecret,
+  serverSigner,
+  type TrustReader,
+  WAN_IDENTITY,
+} from './stored-identity.ts'
+
+export const PENDING_RENEWAL = 'pending-renewal'
+/** In the primary, followed by a datacenter: the `RenewalID` of that member's latest request. */
+export const RENEWAL_PREFIX = 'renewal/'
+/** Certificates get shorter as their CA nears its end, and must not be renewed in a loop. */
+const MIN_RENEWAL_INTERVAL_MS = 60_000
+const NO_SIGNER = 'the primary has no active CA of its own yet'
+const TASK = 'renewing the server certificate'
+
+interface PendingRenewal {
+  readonly keyPem: string
+  /** Empty for a member that has no credential. */
+  readonly credential: string
+  readonly renewalId: string
+}
+
+export const isCredentialHash = (text: string): boolean => /^[0-9a-f]{64}$/.test(text)
+
+/** Returns the time at which a third of a certificate's life has passed. */
+export function renewalTimeMs({ certPem, receivedAtMs }: IssuedIdentity): number {
+  const lifetimeMs = firstCertificate(certPem).validToDate.getTime() - receivedAtMs
+  return receivedAtMs + Math.max(MIN_RENEWAL_INTERVAL_MS, lifetimeMs / 3)
+}
+
+/** Whether a datacenter needs a new certificate or credential. */
+export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number): boolean {
+  const trust = tx.federationTrust()
+  const member = activeMember(trust, datacenter)
+  const active = activeServerCa(tx)
+  if (!member || !active) return false
+  const issued = issuedIdentity(tx)
+  if (!issued) return active.Exclusive
+  if (tx.trustSecrets.get(PENDING_RENEWAL) !== undefined || wallMs >= renewalTimeMs(issued)) return true
+  const cas = trust?.ServerCAs ?? []
+  const leaf = firstCertificate(issued.certPem)
+  // A certificate from a later CA only shows that the replica lags.
+  if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, firstCertificate(CertPEM)))) return true
+  const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL) ?? '')
+  return member.RenewalWanted !== member.Renewed && member.CredentialHashes?.[0] === ownHash
+}
+
+/** The operation with which a secondary gets its next certificate. */
+export function renewOperation({ domain, acls }: JoinContext) {
+  return memberOperation({
+    name: 'Federation.RenewCertificate',
+    access: 'write',
+    args: RenewRequest,
+    reply: RenewReply,
+    async run({ state, clock, random }, args, { ID, Datacenter }) {
+      const refused = (reason: string) => joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: Datacenter, reason })
+      const publicKey = requestedKey(args.CSR, Datacenter)
+      const { value: signer } = await state.write((tx) => {
+        const trust = tx.federationTrust()
+        const member = activeMember(trust, Datacenter)
+        const signer = serverSigner(tx)
+        if (!trust || member?.ID !== ID) throw refused('it is no longer a member')
+        if (!signer) throw refused(NO_SIGNER)
+        const reason = member.CredentialHashes?.length
+          ? credentialRefusal(member, args)
+          : secretMemberRefusal(trust, signer.ca.Exclusive, acls)
+        if (reason !== undefined) throw refused(reason)
+        if (member.CredentialHashes?.length) {
+          const CredentialHashes = [...new Set([credentialHash(args.Token), args.CredentialHash])]
+          tx.updateFederationTrust((each) => withMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })))
+          tx.putTrustSecret(RENEWAL_PREFIX + Datacenter, args.RenewalID.slice(0, 128))
+        }
+        return signer
+      })
+      const order = { member: { ID, Datacenter }, domain, publicKey, wallMs: clock.wallMs(), random }
+      return RenewReply.of({ CertPEM: issueServerCertificate(signer, order) })
+    },
+  })
+}
+
+function credentialRefusal({ CredentialHashes }: FederationMember, args: RenewRequest): string | undefined {
+  // During a conversion the replication token still authenticates, but must not be exchanged for a credential.
+  if (!CredentialHashes?.includes(credentialHash(args.Token))) return 'it did not present its member credential'
+  return isCredentialHash(args.CredentialHash) ? undefined : 'it sent no hash of a new credential'
+}
+
+function secretMemberRefusal(trust: FederationTrust, isExclusive: boolean, acls: boolean): string | undefined {
+  if (!isExclusive) return 'it joined with the federation secret, and uses the certificate of its `tls` settings'
+  const hasOldCa = (trust.ServerCAs?.length ?? 0) > 1
+  if (acls || !hasOldCa || !runningRotation(trust)?.Compromised) return undefined
+  return 'without ACLs, a certificate from the stolen CA is its only proof of identity'
+}
+
+/** Returns the leader's reconciler, which renews whenever that is due. */
+export function renewalReconciler(context: JoinContext, operation: ReturnType<typeof renewOperation>) {
+  const { core, domain } = context
+  const { state, clock, random, log } = core.dependencies
+  const { datacenter } = core
+
+  const prepare = async (): Promise<PendingRenewal> => {
+    const [keyPem, credential] = [newServerKey(), random.bytes(32).toString('base64url')]
+    const { value } = await state.write((tx) => {
+      const pending = jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL) ?? {
+        keyPem,
+        credential: tx.trustSecrets.get(MEMBER_CREDENTIAL) === undefined ? '' : credential,
+        renewalId: activeMember(tx.federationTrust(), datacenter)?.RenewalWanted ?? '',
+      }
+      putJsonSecret(tx, PENDING_RENEWAL, pending)
+      return pending
+    })
+    return value
+  }
+
+  const store = (tx: WriteTx, { keyPem, credential }: PendingRenewal, certPem: string) => {
+    // A join in the meantime has replaced everything that this renewal was based on.
+    if (jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)?.keyPem !== keyPem) return
+    putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: clock.wallMs() })
+    if (credential !== '') tx.putTrustSecret(MEMBER_CREDENTIAL, credential)
+    tx.deleteTrustSecret(PENDING_RENEWAL)
+  }
+
+  const renewInPrimary = (pending: PendingRenewal) =>
+    state.write((tx) => {
+      const signer = serverSigner(tx)
+      const member = activeMember(tx.federationTrust(), datacenter)
+      if (!signer || !member) throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: NO_SIGNER })
+      const order = { member, domain, publicKey: createPublicKey(pending.keyPem), wallMs: clock.wallMs(), random }
+      store(tx, pending, issueServerCertificate(signer, order))
+      if (pending.credential === '') return
+      const renewed = { CredentialHashes: [credentialHash(pending.credential)], Renewed: pending.renewalId }
+      tx.updateFederationTrust((trust) => withMember(trust, datacenter, (each) => ({ ...each, ...renewed })))
+    })
+
+  const renewInSecondary = async (pending: PendingRenewal, signal: AbortSignal) => {
+    const args = RenewRequest.of({
+      CSR: serverCsr(pending.keyPem, datacenter, domain),
+      CredentialHash: pending.credential === '' ? '' : credentialHash(pending.credential),
+      RenewalID: pending.renewalId,
+    })
+    const { CertPEM } = await core.callPrimary(operation, args, { signal })
+    if (!firstCertificate(CertPEM).publicKey.equals(createPublicKey(pending.keyPem))) {
+      throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the primary certified another key' })
+    }
+    await state.write((tx) => store(tx, pending, CertPEM))
+  }
+
+  return async (signal: AbortSignal): Promise<void> => {
+    if (read(context, (tx) => isRenewalDue(tx, datacenter, clock.wallMs()))) {
+      try {
+        const pending = read(context, (tx) => jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)) ?? (await prepare())
+        await (core.isPrimary ? renewInPrimary(pending) : renewInSecondary(pending, signal))
+        log.info('renewed the certificate that the servers present to other datacenters')
+      } catch (error) {
+        await recordProblem(context, TASK, overdueProblem(context))
+        throw error
+      }
+    }
+    await recordProblem(context, TASK, undefined)
+  }
+}
+
+/** A short outage of the primary is no reason to worry about the certificate, so a problem begins after a day. */
+function overdueProblem(context: JoinContext): Error | undefined {
+  const issued = read(context, issuedIdentity)
+  if (!issued) return undefined
+  const { validToDate } = firstCertificate(issued.certPem)
+  const wallMs = context.core.dependencies.clock.wallMs()
+  if (wallMs < Math.min(renewalTimeMs(issued) + DAY_MS, validToDate.getTime())) return undefined
+  return joinError('SERVER_CERTIFICATE_OVERDUE', {
+    datacenter: context.core.datacenter,
+    notAfter: validToDate.toISOString(),
+  })
+}

@@ -1,0 +1,104 @@
+/**
+ * The rotation of the CA that servers use between datacenters (`hanse federation rotate server-ca`).
+ *
+ * Afterwards every member, including the primary, presents a certificate that the primary has issued from the new CA.
+ * The operator's own CA is replaced through its files, so the rotation then only finishes that change.
+ */
+import { activeMembers } from '#ca'
+import type { RotationWait } from '#codec'
+import { type JoinContext, read } from '../join/context.ts'
+import { deleteInvitations } from '../join/invitations.ts'
+import type { RotationOutlook, RotationRun, StagedRotation } from '../staged-rotation.ts'
+import { waitingToPresent, waitingToTrust } from './server-ca-keeper.ts'
+import { activateServerCa, generateServerCa, stageServerCa, updateServerCas } from './server-cas.ts'
+import { CA_KEY_PREFIX, jsonSecret, putJsonSecret, type TrustReader } from './stored-identity.ts'
+
+const PROGRESS = 'server-ca-rotation'
+
+interface Progress {
+  readonly rotationId: string
+  readonly caId: string
+}
+
+export function serverCaRotation(context: JoinContext): StagedRotation {
+  const { core, caFiles } = context
+  const { state } = core.dependencies
+
+  /** Returns the CA that this rotation introduces, if it is staged and this primary has its key. */
+  const newCaIn = (tx: TrustReader, { id }: RotationRun) => {
+    const last = tx.federationTrust()?.ServerCAs?.at(-1)
+    if (!last || tx.trustSecrets.get(CA_KEY_PREFIX + last.ID) === undefined) return undefined
+    const progress = jsonSecret<Progress>(tx, PROGRESS)
+    const isOwn = caFiles ? last.Source === 'files' : progress?.rotationId === id && progress.caId === last.ID
+    return isOwn ? last : undefined
+  }
+
+  const distribute = async (run: RotationRun): Promise<readonly RotationWait[]> => {
+    if (!caFiles && !read(context, (tx) => newCaIn(tx, run))) {
+      const ca = generateServerCa(core.dependencies)
+      await state.write((tx) => {
+        run.signal.throwIfAborted()
+        if (newCaIn(tx, run)) return
+        stageServerCa(tx, ca, context.local()?.caPem ?? '')
+        putJsonSecret<Progress>(tx, PROGRESS, { rotationId: run.id, caId: ca.id })
+      })
+    }
+    const ca = read(context, (tx) => newCaIn(tx, run))
+    if (!ca) return [{ Datacenter: core.datacenter, Reason: 'it cannot use the files of federation.server_ca' }]
+    return waitingToTrust(context, ca.ID)
+  }
+
+  // The new CA can change between steps, through a promotion or new files, so each step repeats the earlier ones.
+  const activate = async (run: RotationRun): Promise<readonly RotationWait[]> => {
+    const isActive = read(context, (tx) => newCaIn(tx, run))?.Exclusive
+    const waits = isActive ? [] : await distribute(run)
+    const ca = read(context, (tx) => newCaIn(tx, run))
+    if (waits.length > 0 || !ca) return waits
+    if (!ca.Exclusive) await state.write((tx) => activateServerCa(tx, ca.ID, true))
+    return waitingToPresent(context, ca.ID)
+  }
+
+  const retire = async (run: RotationRun): Promise<readonly RotationWait[]> => {
+    const waits = await activate(run)
+    const ca = read(context, (tx) => newCaIn(tx, run))
+    if (waits.length > 0 || !ca) return waits
+    const lost = run.compromised ? [] : waitingToPresent(context, ca.ID, { includeLost: true })
+    if (lost.length > 0) return lost
+    if ((core.record()?.ServerCAs?.length ?? 0) > 1) {
+      await state.write((tx) => {
+        if (newCaIn(tx, run)?.ID === ca.ID) updateServerCas(tx, (cas) => cas.filter(({ ID }) => ID === ca.ID))
+      })
+    }
+    return core.waitingFor(({ TrustedServerCAs }) =>
+      TrustedServerCAs?.every((id) => id === ca.ID) ? undefined : 'still trusts an old CA of the servers',
+    )
+  }
+
+  return {
+    outlook: ({ compromised }) => outlookOf(context, compromised),
+    // Whoever has the old material may also have created an invitation.
+    begin: (tx, { compromised }) => compromised && deleteInvitations(tx, () => true),
+    distribute,
+    activate,
+    retire,
+    end: (tx) => void tx.deleteTrustSecret(PROGRESS),
+  }
+}
+
+function outlookOf({ core, acls, caFiles }: JoinContext, compromised: boolean): RotationOutlook {
+  const bySecret = activeMembers(core.record()).filter(
+    ({ Datacenter, CredentialHashes }) => Datacenter !== core.datacenter && !CredentialHashes?.length,
+  )
+  const Reason = 'without ACLs, it proves its identity with the stolen CA alone; convert it by invitation first'
+  const impersonable = compromised && !acls ? bySecret.map(({ Datacenter }) => ({ Datacenter, Reason })) : []
+  const preventedBy = [...core.unsupportedMembers(), ...impersonable]
+  if (caFiles) {
+    const remaining = [
+      `The CA of the servers comes from "${caFiles.certFile}", and changes only when you replace that file and its key.`,
+    ]
+    return { preventedBy, remaining }
+  }
+  const revokes = ['the CA that servers use between datacenters, and every certificate and invitation based on it']
+  const remaining = bySecret.length > 0 ? ['Export the federation secret again before another datacenter uses it.'] : []
+  return { preventedBy, revokes, remaining }
+}

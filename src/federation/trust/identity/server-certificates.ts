@@ -1,0 +1,130 @@
+/**
+ * The certificates that the primary issues to the servers of a member, and the CAs that verify them.
+ */
+import { createPrivateKey, generateKeyPairSync, hash, type KeyObject, X509Certificate } from 'node:crypto'
+import type { Random } from '#base'
+import {
+  certificatesFromPem,
+  createCertificateRequest,
+  type FederationMember,
+  issueMeshCertificate,
+  meshName,
+  type PemPair,
+  parseCertificateRequest,
+  type ServerCA,
+  signerFromPem,
+  splitPem,
+} from '#codec'
+import { joinError } from '../join/errors.ts'
+
+export const DAY_MS = 86_400_000
+/** A certificate is renewed after a third of this time, so a member outlasts 20 days without the primary. */
+const CERTIFICATE_LIFETIME_MS = 30 * DAY_MS
+/** Tolerates clock skew between datacenters. */
+const BACKDATE_MS = 10 * 60_000
+const MEMBER_URI = 'hanse://member/'
+/**
+ * OpenSSL's trust settings for serverAuth and clientAuth. Without them, OpenSSL ends a chain only at a self-signed
+ * certificate, so trusting an intermediate would require trusting the company's root.
+ */
+const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
+
+/** Returns the ID of a CA, which survives a renewal of the CA's certificate. */
+export function caIdOf(certificate: X509Certificate): string {
+  return hash('sha256', certificate.publicKey.export({ type: 'spki', format: 'der' }), 'hex')
+}
+
+/** Parses the first certificate of a chain. */
+export function firstCertificate(pem: string): X509Certificate {
+  return new X509Certificate(pem)
+}
+
+export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  try {
+    return issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+  } catch {
+    return false
+  }
+}
+
+/** Returns the nearest of `anchors` that a chain leads to. @param chain - the leaf first */
+export function anchorOf<A extends { readonly certificate: X509Certificate }>(
+  chain: readonly X509Certificate[],
+  anchors: readonly A[],
+): A | undefined {
+  for (const [at, certificate] of chain.entries()) {
+    const anchor = anchors.find((each) => isSignedBy(certificate, each.certificate))
+    const next = chain[at + 1]
+    if (anchor || !next || !isSignedBy(certificate, next)) return anchor
+  }
+  return undefined
+}
+
+/** Parses a chain or a bundle that may be empty. */
+export function certificatesIn(pem: string): readonly X509Certificate[] {
+  return splitPem(pem).length === 0 ? [] : certificatesFromPem(pem, 'certificate')
+}
+
+/** Returns the CAs in the form that TLS takes. The rest of a CA's chain is not trusted. */
+export function trustAnchorsPem(cas: readonly Pick<ServerCA, 'CertPEM' | 'Source'>[]): string {
+  const pemOf = ({ CertPEM, Source }: (typeof cas)[number]) => {
+    if (Source === 'tls') return CertPEM
+    const base64 = Buffer.concat([firstCertificate(CertPEM).raw, TRUSTED_FOR_TLS]).toString('base64')
+    return `-----BEGIN TRUSTED CERTIFICATE-----\n${base64.replace(/.{1,64}/g, '$&\n')}-----END TRUSTED CERTIFICATE-----\n`
+  }
+  return cas.map(pemOf).join('')
+}
+
+/** Returns the member ID in the URI SANs of a certificate that the primary has issued. */
+export function memberIdIn(uris: readonly string[]): string | undefined {
+  return uris.find((uri) => uri.startsWith(MEMBER_URI))?.slice(MEMBER_URI.length)
+}
+
+export function newServerKey(): string {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  return privateKey.export({ type: 'sec1', format: 'pem' }).toString()
+}
+
+export function serverCsr(keyPem: string, datacenter: string, domain: string): string {
+  return createCertificateRequest({ key: createPrivateKey(keyPem), dnsNames: [`server.${datacenter}.${domain}`] })
+}
+
+/** Returns the key of a CSR. The names in the CSR are ignored. @throws SERVER_CERTIFICATE_REFUSED, X509_ codes */
+export function requestedKey(csr: string, datacenter: string): KeyObject {
+  const { publicKey } = parseCertificateRequest(csr)
+  if (publicKey.asymmetricKeyDetails?.namedCurve === 'prime256v1') return publicKey
+  throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the key in the CSR is not a P-256 key' })
+}
+
+export interface CertificateOrder {
+  readonly member: Pick<FederationMember, 'Datacenter' | 'ID'>
+  readonly domain: string
+  readonly publicKey: KeyObject
+  readonly wallMs: number
+  readonly random: Random
+}
+
+/** Issues the certificate that all servers of a member share. @returns the certificate, then the CA's chain */
+export function issueServerCertificate(ca: PemPair, order: CertificateOrder): string {
+  const { member, domain, publicKey, wallMs, random } = order
+  const signer = signerFromPem(ca.certPem, ca.keyPem, 'the CA of the servers')
+  if (signer.notAfterMs <= wallMs) {
+    throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: member.Datacenter, reason: 'the CA has expired' })
+  }
+  const name = `server.${member.Datacenter.toLowerCase()}.${domain}`
+  const leaf = issueMeshCertificate(
+    {
+      serial: BigInt(`0x4${random.bytes(16).toString('hex').slice(1)}`),
+      subject: meshName(`server.${member.Datacenter.replaceAll('_', '-')}`.slice(0, 64)),
+      publicKey,
+      notBeforeMs: wallMs - BACKDATE_MS,
+      notAfterMs: Math.min(wallMs + CERTIFICATE_LIFETIME_MS, signer.notAfterMs),
+      use: { authority: false },
+      dnsNames: [name, `*.${name}`],
+      uris: [`${MEMBER_URI}${member.ID}`],
+      urisCritical: false,
+    },
+    signer,
+  )
+  return leaf + ca.certPem
+}

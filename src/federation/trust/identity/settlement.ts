@@ -1,0 +1,78 @@
+/**
+ * Withdraws what a member no longer uses, once all of its servers report that. Runs on the leader of the primary.
+ *
+ * After a renewal, that is the old credential. After a conversion, it is the certificate of the member's `tls`
+ * settings, and its replication token.
+ */
+import { GLOBAL_MANAGEMENT_ID } from '#acl'
+import { activeMember, activeMembers, withMember } from '#ca'
+import type { FederationMember, FederationTrust } from '#codec'
+import type { ReadTx } from '#state'
+import { type JoinContext, read } from '../join/context.ts'
+import { reasonToWait } from '../waits.ts'
+import { RENEWAL_PREFIX } from './renewal.ts'
+
+export async function settleMembers(context: JoinContext): Promise<void> {
+  const { core } = context
+  if (core.record()?.Primary !== core.datacenter) return
+  for (const member of activeMembers(core.record())) {
+    if (hasSwitched(context, member)) await settle(context, member)
+  }
+  if (read(context, (tx) => unusedTokens(context, tx)).length > 0) await revokeUnusedTokens(context)
+}
+
+function hasSwitched({ core }: JoinContext, member: FederationMember): boolean {
+  const hashes = member.CredentialHashes ?? []
+  if (hashes.length === 0 || (hashes.length === 1 && member.JoinedBy === 'invitation')) return false
+  const reason = reasonToWait(core.view, member, ({ CredentialHash, CertificateMemberID }) =>
+    CredentialHash === hashes.at(-1) && CertificateMemberID === member.ID ? undefined : 'has not switched',
+  )
+  return reason === undefined
+}
+
+async function settle({ core }: JoinContext, { Datacenter, CredentialHashes }: FederationMember): Promise<void> {
+  const current = CredentialHashes?.at(-1) ?? ''
+  await core.dependencies.state.write((tx) => {
+    if (activeMember(tx.federationTrust(), Datacenter)?.CredentialHashes?.at(-1) !== current) return
+    const renewalId = tx.trustSecrets.get(RENEWAL_PREFIX + Datacenter)
+    tx.updateFederationTrust((trust) =>
+      withMember(trust, Datacenter, (member) => ({
+        ...member,
+        JoinedBy: 'invitation',
+        CredentialHashes: [current],
+        Renewed: renewalId ?? member.Renewed,
+      })),
+    )
+    tx.deleteTrustSecret(RENEWAL_PREFIX + Datacenter)
+  })
+}
+
+/** Returns the accessor IDs of converted members' replication tokens that nobody else is known or likely to use. */
+function unusedTokens({ core }: JoinContext, tx: ReadTx): readonly string[] {
+  const members = activeMembers(tx.federationTrust())
+  const accessorsOf = (list: readonly FederationMember[]) => list.flatMap((each) => each.ReplicationAccessors ?? [])
+  const converted = accessorsOf(members.filter(({ JoinedBy }) => JoinedBy === 'invitation'))
+  const others = members.filter((each) => each.JoinedBy !== 'invitation' && each.Datacenter !== core.datacenter)
+  // A member that has never presented its token, such as a Consul datacenter, may be using any of them.
+  if (others.some(({ ReplicationAccessors }) => !ReplicationAccessors?.length)) return []
+  const shared = new Set(accessorsOf(others))
+  return converted.filter((accessor) => {
+    const policies = tx.aclTokens.get(accessor)?.Policies ?? []
+    return !shared.has(accessor) && !policies.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)
+  })
+}
+
+async function revokeUnusedTokens(context: JoinContext): Promise<void> {
+  const { state, log } = context.core.dependencies
+  const { value: revoked } = await state.write((tx) => {
+    const accessors = unusedTokens(context, tx)
+    for (const accessor of accessors) tx.deleteAclToken(accessor)
+    const without = (member: FederationMember): FederationMember => ({
+      ...member,
+      ReplicationAccessors: member.ReplicationAccessors?.filter((each) => !accessors.includes(each)) ?? null,
+    })
+    tx.updateFederationTrust((trust): FederationTrust => ({ ...trust, Members: trust.Members?.map(without) ?? null }))
+    return accessors
+  })
+  for (const accessor of revoked) log.info('revoked the replication token of a converted datacenter', { accessor })
+}

@@ -1,0 +1,241 @@
+/**
+ * A server's WAN identity: the certificate that it presents to other datacenters, and the CAs that it trusts for them.
+ *
+ * Both come from the store, or from the `tls` settings while the store has none. Gossip starts before the store is
+ * open, so there is no identity until then. Otherwise a restarted server would briefly trust a withdrawn CA.
+ */
+import { X509Certificate } from 'node:crypto'
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
+import type { Clock, Logger, Timer } from '#base'
+import { type FederationTrust, type ServerTrustReport, summarizeCertificate } from '#codec'
+import { retireConnection, sameIdentity, type TlsIdentity } from '#net'
+import type { State } from '#state'
+import { watchState } from '../reconcile.ts'
+import { datacenterInName, type PeerFacts, peerFactsOf, peerRefusal } from './peer-check.ts'
+import { anchorOf, caIdOf, certificatesIn, memberIdIn, trustAnchorsPem } from './server-certificates.ts'
+import { type IssuedIdentity, issuedIdentity, WAN_KEYS } from './stored-identity.ts'
+
+/** Time for the calls on retired connections to finish, before a report lets the primary withdraw their CA. */
+const DRAIN_MS = 2_000
+/** How often open connections are checked for expired certificates. */
+const EXPIRY_CHECK_MS = 60_000
+const MAX_CHAIN_LENGTH = 8
+
+export interface WanIdentityOptions {
+  readonly datacenter: string
+  readonly domain: string
+  /** Whether `federation.invitation_file` is set. */
+  readonly expectsInvitation: boolean
+  /** Returns the identity of the `tls` settings. */
+  readonly local: () => TlsIdentity | undefined
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+interface Stored {
+  readonly trust: FederationTrust | undefined
+  readonly issued: IssuedIdentity | undefined
+  /** Whether this datacenter has ever replicated from another one. */
+  readonly isFederated: boolean
+  /** Whether the store has gossip keys from an invitation. */
+  readonly hasGossipKeys: boolean
+}
+
+interface Anchor {
+  readonly id: string
+  readonly source: string
+  readonly certificate: X509Certificate
+}
+
+interface Connection {
+  readonly ownCertPem: string
+  readonly chain: readonly X509Certificate[]
+  readonly peer: PeerFacts
+  /** The result of anchorOf() for a set of anchors. */
+  verified?: { readonly anchors: readonly Anchor[]; readonly source: string | undefined }
+}
+
+export class WanIdentity {
+  readonly #options: WanIdentityOptions
+  readonly #connections = new Map<TLSSocket, Connection>()
+  #stored: Stored | undefined
+  /** The inputs from which `#identity` was built. */
+  #built: { readonly local: TlsIdentity | undefined; readonly stored: Stored | undefined } | undefined
+  #identity: TlsIdentity | undefined
+  #anchors: readonly Anchor[] = []
+  #draining: Timer | undefined
+  #presented: Partial<ServerTrustReport> = {}
+  #hasAdoptedKeys = false
+  #onReportChanged = () => {}
+
+  constructor(options: WanIdentityOptions) {
+    this.#options = options
+  }
+
+  /** Takes the identity from the store, until the returned function is called. */
+  follow(state: State, onReportChanged: () => void): () => void {
+    this.#onReportChanged = onReportChanged
+    const { datacenter, clock } = this.#options
+    const stopWatching = watchState(
+      state,
+      (tx): Stored => ({
+        trust: tx.federationTrust(),
+        issued: issuedIdentity(tx),
+        hasGossipKeys: tx.trustSecrets.get(WAN_KEYS) !== undefined,
+        isFederated: tx.federationStates.all().some(({ Datacenter }) => Datacenter !== datacenter),
+      }),
+      (stored) => {
+        this.#stored = stored
+        this.#recheck()
+      },
+    )
+    const timer = clock.every(EXPIRY_CHECK_MS, () => this.#recheck())
+    return () => {
+      stopWatching()
+      timer.cancel()
+      this.#draining?.cancel()
+    }
+  }
+
+  /** Returns the same object for as long as nothing changes. Undefined while this server must not use the WAN. */
+  current(): TlsIdentity | undefined {
+    const local = this.#options.local()
+    const stored = this.#stored
+    if (this.#built && this.#built.local === local && this.#built.stored === stored) return this.#identity
+    this.#built = { local, stored }
+    const before = this.#identity
+    const next = local && stored && this.#build(local, stored)
+    if (before && next && sameIdentity(before, next)) return before
+    this.#identity = next
+    this.#anchors = anchorsOf(stored?.trust, next)
+    if (before?.certPem !== next?.certPem) this.#drain(before !== undefined)
+    else if (this.#draining === undefined) this.#presented = this.#describe()
+    this.#onReportChanged()
+    return next
+  }
+
+  /** Signals that this server's WAN pool has the gossip keys of the store. */
+  gossipKeysAdopted(): void {
+    this.#hasAdoptedKeys = true
+    this.#built = undefined
+    this.current()
+  }
+
+  /** The issued certificate, if this server presents one. */
+  get issuedPem(): string | undefined {
+    return this.#stored?.issued?.certPem
+  }
+
+  /** Whether the local CA may vouch for a DNS SAN. */
+  isLocalName(name: string): boolean {
+    const { datacenter, domain } = this.#options
+    return (datacenterInName(name, domain) ?? datacenter) === datacenter
+  }
+
+  /**
+   * Checks the peer of a new connection, and closes the connection later if the check stops passing.
+   *
+   * @param own - the identity that this server presented
+   * @param dialed - the datacenter that an outbound connection is meant to reach
+   * @returns the reason to refuse the peer, or undefined
+   */
+  admit(socket: TLSSocket, own: TlsIdentity, dialed?: string): string | undefined {
+    const identity = this.current()
+    const chain = peerChainOf(socket)
+    if (!chain[0]) return 'it has no certificate'
+    const connection = { ownCertPem: own.certPem, chain, peer: peerFactsOf(chain[0], this.#options.domain, dialed) }
+    const reason = this.#refusal(connection)
+    if (reason !== undefined) return reason
+    this.#connections.set(socket, connection)
+    socket.once('close', () => this.#connections.delete(socket))
+    if (own.certPem !== identity?.certPem) retireConnection(socket)
+    return undefined
+  }
+
+  /** This server's fields of the member report. */
+  report(): Partial<ServerTrustReport> {
+    this.current()
+    return { ...this.#presented, TrustedServerCAs: this.#anchors.map(({ id }) => id) }
+  }
+
+  #build(local: TlsIdentity, { trust, issued, isFederated, hasGossipKeys }: Stored): TlsIdentity | undefined {
+    const cas = trust?.ServerCAs ?? []
+    // Until an invited datacenter has joined, its `tls` CA is its own, and no other datacenter has any part in it.
+    if (this.#options.expectsInvitation && !issued && !isFederated && !trust) return undefined
+    // Gossip with this datacenter's own key would be reported as a misconfiguration everywhere.
+    if (!this.#identity && hasGossipKeys && !this.#hasAdoptedKeys) return undefined
+    if (cas.length === 0) return local
+    const { certPem, keyPem } = issued ?? local
+    return { ...local, certPem, keyPem, caPem: trustAnchorsPem(cas) }
+  }
+
+  #refusal(connection: Connection): string | undefined {
+    const trust = this.#stored?.trust
+    if (!trust?.ServerCAs?.length) return undefined
+    const anchors = this.#anchors
+    if (connection.verified?.anchors !== anchors) {
+      connection.verified = { anchors, source: anchorOf(connection.chain, anchors)?.source }
+    }
+    return peerRefusal(trust, connection.peer, connection.verified.source, this.#options.clock.wallMs())
+  }
+
+  #recheck(): void {
+    this.current()
+    for (const [socket, connection] of this.#connections) {
+      const reason = this.#refusal(connection)
+      if (reason === undefined) continue
+      const datacenter = connection.peer.datacenters.join()
+      this.#options.log.debug('closing a connection to another datacenter', { datacenter, reason })
+      this.#connections.delete(socket)
+      socket.destroy()
+    }
+  }
+
+  /** Moves calls off the connections that carry an earlier certificate, and then reports the current one. */
+  #drain(hadCertificate: boolean): void {
+    for (const [socket, { ownCertPem }] of this.#connections) {
+      if (ownCertPem !== this.#identity?.certPem) retireConnection(socket)
+    }
+    this.#draining?.cancel()
+    const done = () => {
+      this.#draining = undefined
+      this.#presented = this.#describe()
+      this.#onReportChanged()
+    }
+    if (hadCertificate) this.#draining = this.#options.clock.after(DRAIN_MS, done)
+    else done()
+  }
+
+  #describe(): Partial<ServerTrustReport> {
+    const chain = certificatesIn(this.#identity?.certPem ?? '')
+    if (!chain[0]) return {}
+    const { uris, notAfterMs } = summarizeCertificate(chain[0])
+    return {
+      ServerCAID: anchorOf(chain, this.#anchors)?.id ?? '',
+      CertificateNotAfter: new Date(notAfterMs).toISOString(),
+      CertificateMemberID: memberIdIn(uris) ?? '',
+    }
+  }
+}
+
+function anchorsOf(trust: FederationTrust | undefined, identity: TlsIdentity | undefined): readonly Anchor[] {
+  if (!identity) return []
+  const listed = (trust?.ServerCAs ?? []).map(({ ID, Source, CertPEM }) => ({
+    id: ID,
+    source: Source,
+    certificate: new X509Certificate(CertPEM),
+  }))
+  if (listed.length > 0) return listed
+  return certificatesIn(identity.caPem).map((certificate) => ({ id: caIdOf(certificate), source: 'tls', certificate }))
+}
+
+/** Returns the peer's certificate, followed by its issuers. */
+export function peerChainOf(socket: TLSSocket): readonly X509Certificate[] {
+  const chain: X509Certificate[] = []
+  let at: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
+  while (at?.raw && chain.length < MAX_CHAIN_LENGTH) {
+    chain.push(new X509Certificate(at.raw))
+    at = at.issuerCertificate === at ? undefined : at.issuerCertificate
+  }
+  return chain
+}

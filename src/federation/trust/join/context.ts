@@ -1,0 +1,51 @@
+/**
+ * What the components for invitations and server certificates share, and the problems that they report.
+ */
+import { codeOf, HanseError, messageOf } from '#base'
+import type { TlsIdentity } from '#net'
+import type { ReadTx } from '#state'
+import type { FederationProblem } from '../../status/status.ts'
+import type { ServerCaFiles } from '../identity/server-ca-files.ts'
+import type { TrustCore } from '../trust-core.ts'
+
+const PROBLEM_PREFIX = 'problem/'
+const MAX_MESSAGE_CHARACTERS = 1_000
+
+export interface JoinContext {
+  readonly core: TrustCore
+  readonly domain: string
+  /** Whether federation through mesh gateways is enabled. */
+  readonly enabled: boolean
+  /** Whether ACLs are enabled in this datacenter. */
+  readonly acls: boolean
+  /** Returns the identity of the `tls` settings. */
+  readonly local: () => TlsIdentity | undefined
+  /** Set if `federation.server_ca` is. */
+  readonly caFiles: ServerCaFiles | undefined
+}
+
+export function read<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx) => T): T {
+  return core.dependencies.state.read(query).value
+}
+
+/**
+ * Records why a leader task fails, or that it works again if `error` is undefined. The problem is stored, so that every
+ * server shows it in the federation status. It is logged when it changes.
+ */
+export async function recordProblem(context: JoinContext, task: string, error: unknown): Promise<void> {
+  const { state, log } = context.core.dependencies
+  const name = PROBLEM_PREFIX + task
+  const problem: FederationProblem = {
+    Code: (error instanceof HanseError && codeOf(error)) || 'INTERNAL',
+    Message: messageOf(error).slice(0, MAX_MESSAGE_CHARACTERS),
+    Hint: (error instanceof HanseError && error.hint) || 'see the log of the leader',
+  }
+  const text = error === undefined ? undefined : JSON.stringify(problem)
+  if (read(context, (tx) => tx.trustSecrets.get(name)) === text) return
+  if (text !== undefined) log.warn(`${task} failed`, { error: problem.Message, hint: problem.Hint })
+  await state.write((tx) => (text === undefined ? tx.deleteTrustSecret(name) : tx.putTrustSecret(name, text)))
+}
+
+export function recordedProblems(tx: ReadTx): readonly FederationProblem[] {
+  return tx.trustSecrets.withPrefix(PROBLEM_PREFIX).map(({ SecretValue }) => JSON.parse(SecretValue))
+}

@@ -1,0 +1,89 @@
+/**
+ * Errors of invitations, and of the CA and certificates that servers use between datacenters.
+ *
+ * The message of an error that the primary sends to a joining datacenter includes the remedy, because RPC drops hints.
+ */
+import { errorTable } from '#base'
+
+const inviteAgain = (datacenter: string) => `run in the primary: hanse federation invite -dc ${datacenter}`
+
+export const joinError = errorTable({
+  INVITATION_INVALID: {
+    status: 400,
+    message: ({ source, reason }: { source: string; reason: string }) =>
+      `Cannot read invitation "${source}": ${reason}`,
+    hint: () => 'copy the whole line that `hanse federation invite` prints',
+  },
+  INVITATION_EXPIRED: {
+    status: 400,
+    message: ({ datacenter, expiredAt }: { datacenter: string; expiredAt: string }) =>
+      `Cannot join the federation: the invitation for datacenter "${datacenter}" expired at ${expiredAt}`,
+    hint: ({ datacenter }: { datacenter: string }) => inviteAgain(datacenter),
+  },
+  INVITATION_FOR_OTHER: {
+    status: 400,
+    message: ({ invited, datacenter }: { invited: string; datacenter: string }) =>
+      `Cannot join the federation: the invitation is for datacenter "${invited}", not for "${datacenter}"`,
+    hint: ({ datacenter }: { datacenter: string }) => inviteAgain(datacenter),
+  },
+  INVITATION_REFUSED: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot join the federation: the primary refuses the invitation for datacenter "${datacenter}", because ${reason}`,
+    hint: ({ datacenter }: { datacenter: string }) => inviteAgain(datacenter),
+  },
+  INVITATION_PIN_MISMATCH: {
+    status: 502,
+    message: ({ address, primary }: { address: string; primary: string }) =>
+      `Cannot join the federation: the server behind gateway ${address} has no certificate for primary "${primary}" from the CA that the invitation pins`,
+    hint: () => 'the invitation was not sent; if the CA of the servers was rotated, create a new invitation',
+  },
+  JOIN_UNREACHABLE: {
+    status: 502,
+    message: ({ primary, reason }: { primary: string; reason: string }) =>
+      `Cannot join the federation: no mesh gateway of primary "${primary}" responds: ${reason}`,
+    hint: () => "check that this datacenter's servers can connect to the WAN address of the primary's mesh gateways",
+  },
+  JOIN_NOT_POSSIBLE: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot join the federation: datacenter "${datacenter}" ${reason}`,
+    hint: () => 'the invitation has not been used; correct the cause, and join again',
+  },
+  INVITE_NOT_POSSIBLE: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot invite datacenter "${datacenter}": ${reason}`,
+    hint: () => 'to see the members and their state, run: hanse federation members',
+  },
+  GRANT_NOT_POSSIBLE: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot change the permissions of datacenter "${datacenter}": ${reason}`,
+    hint: () => 'to see the members and how they joined, run: hanse federation members',
+  },
+  SERVER_CERTIFICATE_REFUSED: {
+    status: 400,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot issue a server certificate for datacenter "${datacenter}": ${reason}`,
+    hint: () => 'run in the primary: hanse federation status',
+  },
+  SERVER_CERTIFICATE_OVERDUE: {
+    status: 500,
+    message: ({ datacenter, notAfter }: { datacenter: string; notAfter: string }) =>
+      `Cannot renew the server certificate of datacenter "${datacenter}", which is valid until ${notAfter}: the primary is unreachable or refuses`,
+    hint: ({ datacenter }: { datacenter: string }) =>
+      `restore the connection to the primary; after that time, ${inviteAgain(datacenter)}`,
+  },
+  SERVER_CA_UNUSABLE: {
+    status: 400,
+    message: ({ source, reason }: { source: string; reason: string }) =>
+      `Cannot use "${source}" as the CA of the servers: ${reason}`,
+    hint: () => 'correct the files of federation.server_ca; until then, the current CA stays in use',
+  },
+  SERVER_CA_NOT_EXPORTED: {
+    status: 400,
+    message: ({ reason }: { reason: string }) => `Cannot export the CA of the servers: ${reason}`,
+    hint: () => 'to add a datacenter without sharing the CA, run: hanse federation invite',
+  },
+})

@@ -1,0 +1,97 @@
+/**
+ * Wires up invitations and server certificates: their RPC operations, their tasks, and the rotation of their CA.
+ */
+import type { TlsIdentity } from '#net'
+import type { FederationProblem } from '../../status/status.ts'
+import { renewalReconciler, renewOperation } from '../identity/renewal.ts'
+import { ServerCaFiles } from '../identity/server-ca-files.ts'
+import { ServerCaKeeper } from '../identity/server-ca-keeper.ts'
+import { serverCaRotation } from '../identity/server-ca-rotation.ts'
+import { settleMembers } from '../identity/settlement.ts'
+import { WAN_IDENTITY } from '../identity/stored-identity.ts'
+import type { WanIdentity } from '../identity/wan-identity.ts'
+import { watchState } from '../reconcile.ts'
+import type { TaskPlace, TrustCore } from '../trust-core.ts'
+import { type JoinContext, read, recordedProblems } from './context.ts'
+import { grantOperation, inviteOperation, serverCaOperation } from './invite-operations.ts'
+import { Joiner } from './joiner.ts'
+import { joinIdentitySource, redeemOperation } from './redeem-operation.ts'
+import { FILE_POLL_MS } from './small-file.ts'
+import { followWanKeys } from './wan-keyring.ts'
+
+export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
+  readonly wanIdentity: WanIdentity
+  /** The paths of the `federation` settings; empty if unset. */
+  readonly invitationFile: string
+  readonly serverCa: { readonly certFile: string; readonly keyFile: string }
+  /** Retries everything that is waiting for the primary. */
+  readonly retryPrimary: () => void
+}
+
+export class InvitationService {
+  /** Returns the identity for connections that redeem an invitation, or undefined if this server accepts none. */
+  readonly joinIdentity: () => TlsIdentity | undefined
+  readonly #context: JoinContext
+
+  constructor(core: TrustCore, options: InvitationServiceOptions) {
+    const { domain, enabled, acls, local, wanIdentity, invitationFile, serverCa, retryPrimary } = options
+    const { state, clock, random } = core.dependencies
+    const files = { ...serverCa, datacenter: core.datacenter, domain, clock, random }
+    const context = {
+      core,
+      domain,
+      enabled,
+      acls,
+      local,
+      caFiles: serverCa.certFile ? new ServerCaFiles(files) : undefined,
+    }
+    this.#context = context
+    const keeper = new ServerCaKeeper(context)
+    const joiner = new Joiner(context, retryPrimary)
+    const renew = renewOperation(context)
+    core.rotations.register('server-ca', serverCaRotation(context))
+    this.joinIdentity = joinIdentitySource(context)
+    core.addOperations(inviteOperation(context, keeper), grantOperation(context), serverCaOperation(context))
+    core.addOperations(joiner.operation, redeemOperation(context), renew)
+
+    core.contribute(() => wanIdentity.report())
+    core.addTask('server', (signal) => {
+      let hasCertificate = true
+      const stops = [
+        wanIdentity.follow(state, () => core.reportChanged()),
+        watchState(
+          state,
+          (tx) => tx.trustSecrets.get(WAN_IDENTITY) !== undefined,
+          (has) => {
+            if (has && !hasCertificate) retryPrimary()
+            hasCertificate = has
+          },
+        ),
+      ]
+      signal.addEventListener('abort', () => stops.map((stop) => stop()), { once: true })
+    })
+    followWanKeys(context, () => {
+      wanIdentity.gossipKeysAdopted()
+      retryPrimary()
+    })
+
+    const poll = (place: TaskPlace, trigger: () => void) =>
+      core.addTask(place, (signal) => {
+        const timer = clock.every(FILE_POLL_MS, trigger)
+        signal.addEventListener('abort', () => timer.cancel(), { once: true })
+      })
+    core.addReconciler('leader', 'renew the server certificate', renewalReconciler(context, renew))
+    core.addReconciler('primary', 'withdraw the old credentials of members', () => settleMembers(context))
+    const keep = core.addReconciler('primary', 'update the CAs of the servers', () => keeper.reconcile())
+    if (context.caFiles) poll('primary', keep)
+    const join = core.addReconciler('leader', 'join the federation', (signal) =>
+      joiner.joinWithFile(invitationFile, signal),
+    )
+    if (invitationFile !== '') poll('leader', join)
+  }
+
+  /** Returns the problems for the federation status. */
+  problems(): readonly FederationProblem[] {
+    return read(this.#context, recordedProblems)
+  }
+}

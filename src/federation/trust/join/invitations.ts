@@ -1,0 +1,125 @@
+/**
+ * The primary's side of an invitation: creating it, and admitting the datacenter that redeems it.
+ *
+ * The primary stores only the hash of an invitation's secret. A redeemed invitation is bound to the key and credential
+ * of the first request, so the joining datacenter can repeat that request if the response is lost, and nobody else can.
+ */
+import { hash, type KeyObject } from 'node:crypto'
+import { credentialHash, type Random, uuid } from '#base'
+import { activeMember, activeMembers, withMember } from '#ca'
+import { FederationMember, type FederationTrust, type RedeemRequest } from '#codec'
+import type { WriteTx } from '#state'
+import { RENEWAL_PREFIX } from '../identity/renewal.ts'
+import { DAY_MS } from '../identity/server-certificates.ts'
+import { jsonSecret, putJsonSecret, type TrustReader } from '../identity/stored-identity.ts'
+import { MAX_ACTIVE_MEMBERS } from '../registration.ts'
+import { joinError } from './errors.ts'
+
+const PREFIX = 'invitation/'
+const MAX_INVITATIONS = 256
+/** How long an invitation is remembered after it has expired, for retries and for precise errors. */
+const RETENTION_MS = DAY_MS
+
+export interface StoredInvitation {
+  readonly datacenter: string
+  readonly secretHash: string
+  readonly createdAtMs: number
+  readonly expiresAtMs: number
+  /** Null keeps the prefixes of an existing member. */
+  readonly prefixes: readonly string[] | null
+  /** Identifies the key and credential of the request that has redeemed the invitation. */
+  readonly redeemedBy?: string
+}
+
+export function deleteInvitations(tx: WriteTx, matches: (invitation: StoredInvitation) => boolean): void {
+  for (const { Name, SecretValue } of tx.trustSecrets.withPrefix(PREFIX)) {
+    if (matches(JSON.parse(SecretValue))) tx.deleteTrustSecret(Name)
+  }
+}
+
+/** Stores an invitation, which replaces any unused one for the same datacenter. @throws INVITE_NOT_POSSIBLE */
+export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvitation): void {
+  const { datacenter, createdAtMs } = invitation
+  deleteInvitations(
+    tx,
+    (each) => each.expiresAtMs + RETENTION_MS < createdAtMs || (each.datacenter === datacenter && !each.redeemedBy),
+  )
+  if (tx.trustSecrets.withPrefix(PREFIX).length >= MAX_INVITATIONS) {
+    const reason = `there have been ${MAX_INVITATIONS} invitations within a day`
+    throw joinError('INVITE_NOT_POSSIBLE', { datacenter, reason })
+  }
+  putJsonSecret(tx, PREFIX + id, invitation)
+}
+
+/** Returns the invitation whose secret a request presents. @throws INVITATION_REFUSED */
+export function presentedInvitation(
+  tx: TrustReader,
+  { Member, InvitationID, Secret }: RedeemRequest,
+): StoredInvitation {
+  const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter: Member.slice(0, 64), reason })
+  const invitation = /^[\w-]{1,64}$/.test(InvitationID)
+    ? jsonSecret<StoredInvitation>(tx, PREFIX + InvitationID)
+    : undefined
+  if (invitation?.secretHash !== credentialHash(Secret)) {
+    throw refused('it is unknown: it is too old, or a newer invitation has replaced it')
+  }
+  if (invitation.datacenter !== Member) throw refused(`it is for datacenter "${invitation.datacenter}"`)
+  return invitation
+}
+
+/** Redeems an invitation. @returns the member @throws INVITATION_REFUSED */
+export function redeemInvitation(
+  tx: WriteTx,
+  request: RedeemRequest,
+  { publicKey, wallMs, random }: { readonly publicKey: KeyObject; readonly wallMs: number; readonly random: Random },
+): FederationMember {
+  const invitation = presentedInvitation(tx, request)
+  const { datacenter } = invitation
+  const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
+  const trust = tx.federationTrust()
+  const before = activeMember(trust, datacenter)
+  const keyHash = hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex')
+  const redeemedBy = `${keyHash} ${request.CredentialHash}`
+  if (invitation.redeemedBy !== undefined) {
+    const isRetry = invitation.redeemedBy === redeemedBy && before?.CredentialHashes?.includes(request.CredentialHash)
+    if (before && isRetry && wallMs < invitation.expiresAtMs + RETENTION_MS) return before
+    throw refused('it has already been used')
+  }
+  if (wallMs >= invitation.expiresAtMs) throw refused(`it expired at ${new Date(invitation.expiresAtMs).toISOString()}`)
+  const endedLater = ({ Datacenter, Status, EndedAt }: FederationMember) =>
+    Datacenter === datacenter && Status !== 'active' && Date.parse(EndedAt) > invitation.createdAtMs
+  if (trust?.Members?.some(endedLater)) throw refused('the datacenter has left or was evicted since it was invited')
+  if (datacenter === trust?.Primary) throw refused('the datacenter is the primary')
+  if (!before && activeMembers(trust).length >= MAX_ACTIVE_MEMBERS) throw refused('the federation is full')
+  const member = admittedMember(before, invitation, { ID: uuid(random), hash: request.CredentialHash, wallMs })
+  tx.updateFederationTrust((each): FederationTrust => {
+    if (before) return withMember(each, datacenter, () => member)
+    return { ...each, Members: [...(each.Members ?? []), member] }
+  })
+  tx.deleteTrustSecret(RENEWAL_PREFIX + datacenter)
+  putJsonSecret<StoredInvitation>(tx, PREFIX + request.InvitationID, { ...invitation, redeemedBy })
+  return member
+}
+
+function admittedMember(
+  before: FederationMember | undefined,
+  { datacenter, prefixes }: StoredInvitation,
+  { ID, hash, wallMs }: { readonly ID: string; readonly hash: string; readonly wallMs: number },
+): FederationMember {
+  const JoinedAt = new Date(wallMs).toISOString()
+  const member =
+    before ?? FederationMember.of({ Datacenter: datacenter, Status: 'active', JoinedBy: 'invitation', JoinedAt })
+  // A new ID revokes the certificates of an earlier invitation. A member that is being converted keeps its ID and
+  // `JoinedBy` until its servers have switched (settlement.ts), so that its current certificate works until then.
+  const keepsId = before !== undefined && !before.CredentialHashes?.length
+  return {
+    ...member,
+    ID: keepsId ? before.ID : ID,
+    Absent: false,
+    // A former primary has held more than the federation secret contains.
+    HeldSecret: member.HeldSecret || member.JoinedBy === 'founder',
+    CredentialHashes: [hash],
+    Renewed: member.RenewalWanted,
+    ConfigWritePrefixes: prefixes ?? member.ConfigWritePrefixes,
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * The operations that an operator runs in the primary: invite a datacenter, change what it may write, and export the CA
+ * for the federation secret.
+ */
+import { GLOBAL_MANAGEMENT_ID } from '#acl'
+import { credentialHash, formatHostPort, parseDuration, uuid } from '#base'
+import { activeMember, withIssuerBinding, withMember } from '#ca'
+import { Empty, GrantRequest, InviteReply, InviteRequest, ServerCAExport, ServerCARequest } from '#codec'
+import { type AclPermissions, type CallContext, callOperation, writeOperation } from '#endpoints'
+import { catalogGateways } from '../../gateways/federation-states.ts'
+import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
+import { type ServerCaKeeper, waitingToTrust } from '../identity/server-ca-keeper.ts'
+import {
+  activateServerCa,
+  generateServerCa,
+  isUnderTlsCa,
+  stagedServerCa,
+  stageServerCa,
+} from '../identity/server-cas.ts'
+import { DAY_MS } from '../identity/server-certificates.ts'
+import { issuedIdentity, serverSigner } from '../identity/stored-identity.ts'
+import { type JoinContext, read } from './context.ts'
+import { joinError } from './errors.ts'
+import { isInvitableName, MAX_INVITATION_GATEWAYS, PENDING_PRIMARY, renderInvitation } from './invitation.ts'
+import { storeInvitation } from './invitations.ts'
+
+const DEFAULT_TTL = '15m'
+const NS_PER_MS = 1e6
+const MAX_PREFIXES = 64
+const MAX_PREFIX_CHARACTERS = 256
+
+export function authorizeTrustChange<A>(_: A, permissions: AclPermissions): void {
+  permissions.need(permissions.allows.aclWrite(), 'acl:write')
+  permissions.need(permissions.allows.operatorWrite(), 'operator:write')
+}
+
+/** Returns why a caller that has the permissions still must not change the federation, or undefined. */
+function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: CallContext): string | undefined {
+  if (read(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
+  // A member sees the tokens that pass through it, and could take over another member or widen its own permissions.
+  const caller = activeMember(context.core.record(), callerDatacenter ?? '')
+  if (!caller?.CredentialHashes?.length || caller.Datacenter === context.core.datacenter) return undefined
+  return `the invited datacenter "${caller.Datacenter}" may not send this command; run it in the primary`
+}
+
+function prefixesRefusal(prefixes: readonly string[] | null): string | undefined {
+  if ((prefixes?.length ?? 0) > MAX_PREFIXES) return `there are more than ${MAX_PREFIXES} prefixes`
+  const isInvalid = (prefix: string) => prefix.length > MAX_PREFIX_CHARACTERS || /[^\x21-\x7e]|\*/.test(prefix)
+  if (!prefixes?.some(isInvalid)) return undefined
+  return `a prefix must have at most ${MAX_PREFIX_CHARACTERS} printable ASCII characters and no "*"; "" is every service`
+}
+
+const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
+
+export function inviteOperation(context: JoinContext, keeper: ServerCaKeeper) {
+  const { core, domain, acls, caFiles } = context
+
+  /** Returns why the members could not verify the invited datacenter's servers, or undefined. */
+  const signerRefusal = async (): Promise<string | undefined> => {
+    await caFiles?.read()
+    if (caFiles) await keeper.reconcile()
+    const signer = read(context, serverSigner)
+    const [unsupported] = core.unsupportedMembers()
+    if (unsupported && !(signer && isUnderTlsCa(signer.certPem, context.local()?.caPem ?? ''))) {
+      return `datacenter "${unsupported.Datacenter}" would not trust its servers, because ${unsupported.Reason}. Upgrade that datacenter, or set federation.server_ca in the primary to the CA that it trusts`
+    }
+    if (signer || (!caFiles && !core.record()?.ServerCAs?.length)) return undefined
+    const names = waitingToTrust(context, stagedServerCa(core.record())?.ID ?? '').map((each) => `"${each.Datacenter}"`)
+    return `the primary's new CA of the servers is not active yet; it waits for ${names.join(', ') || 'the primary'}`
+  }
+
+  return writeOperation({
+    name: 'Federation.Invite',
+    args: InviteRequest,
+    reply: InviteReply,
+    scope: 'primary',
+    onLeader: true,
+    checkSent: () => core.requireSupport(),
+    authorize: authorizeTrustChange,
+    async run(call, { Member: datacenter, TTL, ConfigWritePrefixes }) {
+      const refused = (reason: string) =>
+        joinError('INVITE_NOT_POSSIBLE', { datacenter: datacenter.slice(0, 64), reason })
+      const { state, clock, random } = call
+      core.requireRecord()
+      if (!isInvitableName(datacenter) || datacenter === PENDING_PRIMARY) {
+        throw refused('the name must consist of 1 to 64 of the characters a-z, 0-9, - and _')
+      }
+      if (datacenter === core.datacenter) throw refused('it is the primary')
+      const ttlMs = Math.ceil((parseDuration(TTL || DEFAULT_TTL) ?? 0) / NS_PER_MS)
+      if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
+      const gateways = gatewayAddresses(read(context, catalogGateways), 'wan', 'local')
+      if (gateways.length === 0) throw refused('the primary has no healthy mesh gateway that exposes its servers')
+      const reason = callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes) ?? (await signerRefusal())
+      if (reason !== undefined) throw refused(reason)
+
+      const [id, secret, createdAtMs] = [uuid(random), random.bytes(32).toString('base64url'), clock.wallMs()]
+      const expiresAtMs = createdAtMs + ttlMs
+      const prefixes = ConfigWritePrefixes && distinct(ConfigWritePrefixes)
+      const { value: caId } = await state.write((tx) => {
+        if (!tx.federationTrust()?.ServerCAs?.length) {
+          const ca = generateServerCa(call)
+          stageServerCa(tx, ca, context.local()?.caPem ?? '')
+          activateServerCa(tx, ca.id, false)
+        }
+        const signer = serverSigner(tx)
+        if (!signer) throw refused("the primary's new CA of the servers is not active yet")
+        tx.updateFederationTrust(withIssuerBinding)
+        storeInvitation(tx, id, { datacenter, secretHash: credentialHash(secret), createdAtMs, expiresAtMs, prefixes })
+        return signer.ca.ID
+      })
+      const addresses = [...new Set(gateways.map(({ host, port }) => formatHostPort(host, port)))].sort()
+      const Invitation = renderInvitation({
+        ...{ primary: core.datacenter, datacenter, gateways: addresses.slice(0, MAX_INVITATION_GATEWAYS), caId },
+        ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
+      })
+      return InviteReply.of({ Invitation, Datacenter: datacenter, ExpiresAt: new Date(expiresAtMs).toISOString() })
+    },
+  })
+}
+
+export function grantOperation(context: JoinContext) {
+  const { core } = context
+  return writeOperation({
+    name: 'Federation.Grant',
+    args: GrantRequest,
+    reply: Empty,
+    scope: 'primary',
+    checkSent: () => core.requireSupport(),
+    authorize: authorizeTrustChange,
+    async run(call, { Member, ConfigWritePrefixes }) {
+      const refused = (reason: string) => joinError('GRANT_NOT_POSSIBLE', { datacenter: Member.slice(0, 64), reason })
+      core.requireRecord()
+      const reason = callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes)
+      if (reason !== undefined) throw refused(reason)
+      const granted = { ConfigWritePrefixes: distinct(ConfigWritePrefixes ?? []) }
+      await call.state.write((tx) => {
+        const member = activeMember(tx.federationTrust(), Member)
+        if (!member) throw refused('it is not a member of the federation')
+        if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
+        tx.updateFederationTrust((trust) => withMember(trust, Member, (each) => ({ ...each, ...granted })))
+      })
+      return Empty.of()
+    },
+  })
+}
+
+export function serverCaOperation(context: JoinContext) {
+  const { core } = context
+  return callOperation({
+    name: 'Federation.ExportServerCA',
+    args: ServerCARequest,
+    reply: ServerCAExport,
+    scope: 'here',
+    hasExternalEffects: true,
+    callers: (_, { datacenter }) => datacenter,
+    authorize(args, permissions, { readState }) {
+      authorizeTrustChange(args, permissions)
+      if (!read(context, issuedIdentity) || !context.acls) return
+      // A replication token also has acl:write and operator:write.
+      const token = readState((tx) => tx.aclTokens.get(permissions.accessor))
+      const isManagement = token?.Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID) && !token.Local
+      permissions.need(isManagement === true, 'global-management')
+    },
+    async run() {
+      const refused = (reason: string) => joinError('SERVER_CA_NOT_EXPORTED', { reason })
+      if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is not the primary`)
+      const cas = core.record()?.ServerCAs ?? []
+      const isIssued = read(context, issuedIdentity) !== undefined
+      if (!isIssued) return ServerCAExport.of({ Source: 'tls' })
+      const signer = read(context, serverSigner)
+      if (!signer) throw refused("the primary's new CA is not active yet")
+      const { ca, keyPem } = signer
+      const CertPEM = [ca, ...cas.filter(({ ID }) => ID !== ca.ID)].map((each) => each.CertPEM).join('')
+      return ServerCAExport.of({ CertPEM, KeyPEM: ca.Source === 'generated' ? keyPem : '', Source: ca.Source })
+    },
+  })
+}

@@ -1,0 +1,198 @@
+/**
+ * The joining datacenter's side of an invitation. Runs on its leader, for `federation.invitation_file` or on request.
+ *
+ * The leader stores a new key and credential before it redeems the invitation, because the primary accepts a second
+ * request only with the same two. Nothing uses them until the response has been stored.
+ */
+import { createPublicKey } from 'node:crypto'
+import { codeOf, credentialHash, messageOf } from '#base'
+import { JoinReply, JoinRequest, RedeemRequest } from '#codec'
+import { MEMBER_CREDENTIAL, writeOperation } from '#endpoints'
+import { parseGossipKey } from '#gossip'
+import { asServer } from '../../wan/servers.ts'
+import { choosePrimary } from '../effective-primary.ts'
+import { PENDING_RENEWAL } from '../identity/renewal.ts'
+import { firstCertificate, newServerKey, serverCsr } from '../identity/server-certificates.ts'
+import { type IssuedIdentity, jsonSecret, putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
+import { unsupportedReason } from '../waits.ts'
+import { type JoinContext, read, recordProblem } from './context.ts'
+import { joinError } from './errors.ts'
+import { type Invitation, MAX_INVITATION_CHARACTERS, parseInvitation } from './invitation.ts'
+import { authorizeTrustChange } from './invite-operations.ts'
+import { sendRedemption } from './redeem-client.ts'
+import { readSmallFile } from './small-file.ts'
+import { storeWanKeys } from './wan-keyring.ts'
+
+const PENDING_JOIN = 'pending-join'
+/** The IDs of the invitations that this datacenter has redeemed, so that a stale file is not an error. */
+const REDEEMED = 'redeemed-invitations'
+const MAX_REDEEMED = 16
+const TASK = 'joining with federation.invitation_file'
+
+interface PendingJoin {
+  readonly invitationId: string
+  readonly keyPem: string
+  readonly credential: string
+}
+
+export class Joiner {
+  readonly #context: JoinContext
+  readonly #onJoined: () => void
+  #last: Promise<unknown> = Promise.resolve()
+  /** The content of the file that the primary has refused, which is not sent again. */
+  #refused: { readonly text: string; readonly error: unknown } | undefined
+  #lastLogged = ''
+
+  readonly operation = writeOperation({
+    name: 'Federation.Join',
+    args: JoinRequest,
+    reply: JoinReply,
+    scope: 'here',
+    onLeader: true,
+    hasExternalEffects: true,
+    callers: (_, { datacenter }) => datacenter,
+    authorize: authorizeTrustChange,
+    run: async ({ signal, datacenter }, { SecretInvitation }) => {
+      const invitation = parseInvitation(SecretInvitation, 'in the request')
+      if (this.#hasRedeemed(invitation)) {
+        throw joinError('INVITATION_REFUSED', { datacenter, reason: 'it has already been used' })
+      }
+      await this.#join(invitation, signal() ?? new AbortController().signal)
+      return JoinReply.of({ Datacenter: datacenter, Primary: invitation.primary })
+    },
+  })
+
+  constructor(context: JoinContext, onJoined: () => void) {
+    this.#context = context
+    this.#onJoined = onJoined
+  }
+
+  /** Redeems the invitation in a file, unless that has been done. A failure becomes a problem in the status.
+   * @param path - empty if no file is configured */
+  async joinWithFile(path: string, signal: AbortSignal): Promise<void> {
+    if (path === '') return recordProblem(this.#context, TASK, undefined)
+    const error = await this.#tryFile(path, signal).catch((thrown: unknown) => thrown)
+    if (signal.aborted) return
+    const { core } = this.#context
+    const hasJoined = core.isPrimary || read(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined
+    await recordProblem(this.#context, TASK, hasJoined ? undefined : error)
+    // A member does not need its file any more. The cause still matters to an operator who is inviting it again.
+    if (!hasJoined || error === undefined || messageOf(error) === this.#lastLogged) return
+    this.#lastLogged = messageOf(error)
+    const level = codeOf((error as Error).cause) === 'ENOENT' ? 'debug' : 'info'
+    core.dependencies.log[level]('ignoring federation.invitation_file', { reason: this.#lastLogged })
+  }
+
+  async #tryFile(path: string, signal: AbortSignal): Promise<void> {
+    const text = await readSmallFile(path, MAX_INVITATION_CHARACTERS).catch((error: unknown) => {
+      const reason = codeOf(error) === 'ENOENT' ? 'the file does not exist' : messageOf(error)
+      throw joinError('INVITATION_INVALID', { source: path, reason }, error)
+    })
+    if (this.#refused?.text === text) throw this.#refused.error
+    try {
+      await this.#join(parseInvitation(text, path), signal)
+    } catch (error) {
+      if (joinError.is(error, 'INVITATION_REFUSED')) this.#refused = { text, error }
+      throw error
+    }
+  }
+
+  #hasRedeemed({ id }: Invitation): boolean {
+    return read(this.#context, (tx) => jsonSecret<string[]>(tx, REDEEMED))?.includes(id) ?? false
+  }
+
+  /** Joins run one at a time, because there is only one pending key. */
+  #join(invitation: Invitation, signal: AbortSignal): Promise<void> {
+    const run = this.#last.then(() => (this.#hasRedeemed(invitation) ? undefined : this.#redeem(invitation, signal)))
+    this.#last = run.catch(() => undefined)
+    return run
+  }
+
+  async #redeem(invitation: Invitation, signal: AbortSignal): Promise<void> {
+    const { core, domain } = this.#context
+    const { state, clock, log } = core.dependencies
+    const { datacenter } = core
+    const { id, primary, gateways } = invitation
+    this.#check(invitation)
+    const { keyPem, credential } = await this.#prepare(invitation)
+    const request = RedeemRequest.of({
+      ...{ Member: datacenter, InvitationID: id, Secret: invitation.secret },
+      ...{ CSR: serverCsr(keyPem, datacenter, domain), CredentialHash: credentialHash(credential) },
+    })
+    const { CertPEM, Trust, SecretGossipKeys } = await sendRedemption(invitation, request, { clock, signal }).catch(
+      async (error: unknown) => {
+        if (joinError.is(error, 'INVITATION_REFUSED')) await state.write((tx) => tx.deleteTrustSecret(PENDING_JOIN))
+        throw error
+      },
+    )
+    const isComplete = Trust?.Primary === primary && Trust.ServerCAs?.some(({ ID }) => ID === invitation.caId)
+    if (!Trust || !isComplete || !firstCertificate(CertPEM).publicKey.equals(createPublicKey(keyPem))) {
+      throw joinError('JOIN_UNREACHABLE', { primary, reason: 'the response does not match the request' })
+    }
+    const keys = (SecretGossipKeys ?? []).map((key) => parseGossipKey(key).base64)
+    await state.write((tx) => {
+      tx.putFederationTrust({ ...Trust, CreateIndex: 0, ModifyIndex: 0 })
+      choosePrimary(tx, { Datacenter: primary, Gateways: gateways })
+      putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem: CertPEM, keyPem, receivedAtMs: clock.wallMs() })
+      tx.putTrustSecret(MEMBER_CREDENTIAL, credential)
+      storeWanKeys(tx, id, keys)
+      putJsonSecret(tx, REDEEMED, [...(jsonSecret<string[]>(tx, REDEEMED) ?? []), id].slice(-MAX_REDEEMED))
+      tx.deleteTrustSecret(PENDING_JOIN)
+      tx.deleteTrustSecret(PENDING_RENEWAL)
+    })
+    log.info('joined the federation by invitation', { primary })
+    this.#onJoined()
+  }
+
+  /** Finds what would make the join useless, while the invitation can still be used again. */
+  #check(invitation: Invitation): void {
+    const { core, domain, acls } = this.#context
+    const { clock, lan, wan } = core.dependencies
+    const { datacenter } = core
+    if (invitation.datacenter !== datacenter) {
+      throw joinError('INVITATION_FOR_OTHER', { invited: invitation.datacenter, datacenter })
+    }
+    if (clock.wallMs() >= invitation.expiresAtMs && this.#pendingFor(invitation) === undefined) {
+      throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(invitation.expiresAtMs).toISOString() })
+    }
+    const impossible = (reason: string) => joinError('JOIN_NOT_POSSIBLE', { datacenter, reason })
+    const onOff = (isOn: boolean) => (isOn ? 'enabled' : 'disabled')
+    if (!this.#context.enabled || !wan) throw impossible('has not set connect.enable_mesh_gateway_wan_federation')
+    if (core.isPrimary)
+      throw impossible(
+        'is a primary; replace primary_datacenter with federation.invitation_file, and restart its servers',
+      )
+    if (invitation.domain !== domain) {
+      throw impossible(`has the domain "${domain}", and the federation has "${invitation.domain}"`)
+    }
+    if (invitation.acls !== acls)
+      throw impossible(`has ACLs ${onOff(acls)}, and the federation has them ${onOff(!acls)}`)
+    if (invitation.encrypted !== wan.encrypted) {
+      const [own, other] = [onOff(wan.encrypted), onOff(!wan.encrypted)]
+      throw impossible(`has gossip encryption (setting "encrypt") ${own}, and the federation has it ${other}`)
+    }
+    const servers = lan.members().flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
+    const unsupported = unsupportedReason(servers)
+    if (unsupported !== undefined) throw impossible(`must be upgraded first: ${unsupported}`)
+  }
+
+  #pendingFor({ id }: Invitation): PendingJoin | undefined {
+    const pending = read(this.#context, (tx) => jsonSecret<PendingJoin>(tx, PENDING_JOIN))
+    return pending?.invitationId === id ? pending : undefined
+  }
+
+  async #prepare(invitation: Invitation): Promise<PendingJoin> {
+    const known = this.#pendingFor(invitation)
+    if (known) return known
+    const { state, random } = this.#context.core.dependencies
+    const credential = random.bytes(32).toString('base64url')
+    const fresh: PendingJoin = { invitationId: invitation.id, keyPem: newServerKey(), credential }
+    const { value } = await state.write((tx) => {
+      const stored = jsonSecret<PendingJoin>(tx, PENDING_JOIN)
+      if (stored?.invitationId === invitation.id) return stored
+      putJsonSecret(tx, PENDING_JOIN, fresh)
+      return fresh
+    })
+    return value
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The primary's unauthenticated entrance for a datacenter that redeems an invitation: its TLS identity and its RPC.
+ */
+import { createPublicKey } from 'node:crypto'
+import { activeMember } from '#ca'
+import { RedeemReply, RedeemRequest } from '#codec'
+import { writeOperation } from '#endpoints'
+import type { TlsIdentity } from '#net'
+import { isCredentialHash } from '../identity/renewal.ts'
+import { DAY_MS, issueServerCertificate, newServerKey, requestedKey } from '../identity/server-certificates.ts'
+import { serverSigner } from '../identity/stored-identity.ts'
+import { type JoinContext, read } from './context.ts'
+import { joinError } from './errors.ts'
+import { presentedInvitation, redeemInvitation } from './invitations.ts'
+
+export const REDEEM_METHOD = 'Federation.Redeem'
+/** A request has a P-256 CSR and a few short strings. */
+export const MAX_REDEEM_BYTES = 4096
+
+export function redeemOperation(context: JoinContext) {
+  const { core, domain } = context
+  return writeOperation({
+    name: REDEEM_METHOD,
+    args: RedeemRequest,
+    reply: RedeemReply,
+    scope: 'here',
+    onLeader: true,
+    publicReason: "the invitation's secret authorizes the call",
+    async run({ state, clock, random, log }, args) {
+      const datacenter = args.Member.slice(0, 64)
+      const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
+      if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is no longer the primary`)
+      // The secret comes first, so that a stranger causes neither a signature check nor a round trip to the store.
+      read(context, (tx) => presentedInvitation(tx, args))
+      if (!isCredentialHash(args.CredentialHash)) throw refused('the request has no valid credential hash')
+      const publicKey = requestedKey(args.CSR, datacenter)
+      const { value: CertPEM } = await state.write((tx) => {
+        const signer = serverSigner(tx)
+        if (!signer) throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the primary has no CA' })
+        const order = { publicKey, wallMs: clock.wallMs(), random, domain }
+        return issueServerCertificate(signer, { ...order, member: redeemInvitation(tx, args, order) })
+      })
+      const SecretGossipKeys = (await core.dependencies.wan?.localKeys()) ?? []
+      const Trust = core.requireRecord()
+      // An eviction in the meantime may already have installed the next gossip key.
+      if (!activeMember(Trust, datacenter)?.CredentialHashes?.includes(args.CredentialHash)) {
+        throw refused('the datacenter was evicted')
+      }
+      log.info('a datacenter has redeemed its invitation', { datacenter })
+      return RedeemReply.of({ CertPEM, Trust, SecretGossipKeys })
+    },
+  })
+}
+
+/**
+ * Returns a function that gives the identity with which this server proves that it is the primary. It comes from the
+ * active CA, which invitations pin, because everyone with the federation secret has the key of the `tls` CA.
+ */
+export function joinIdentitySource(context: JoinContext): () => TlsIdentity | undefined {
+  const { core, domain } = context
+  const { clock, random } = core.dependencies
+  let cached: { readonly caPem: string; readonly untilMs: number; readonly identity?: TlsIdentity } | undefined
+  return () => {
+    const signer = core.isPrimary ? read(context, serverSigner) : undefined
+    const member = signer && activeMember(core.record(), core.datacenter)
+    const local = context.local()
+    if (!signer || !member || !local) return undefined
+    const wallMs = clock.wallMs()
+    if (cached?.caPem === signer.certPem && wallMs < cached.untilMs) return cached.identity
+    cached = { caPem: signer.certPem, untilMs: wallMs + DAY_MS }
+    try {
+      const keyPem = newServerKey()
+      const certPem = issueServerCertificate(signer, {
+        member,
+        domain,
+        publicKey: createPublicKey(keyPem),
+        wallMs,
+        random,
+      })
+      cached = { ...cached, identity: { ...local, caPem: '', certPem, keyPem } }
+    } catch (error) {
+      if (!joinError.is(error, 'SERVER_CERTIFICATE_REFUSED')) throw error
+    }
+    return cached.identity
+  }
+}
