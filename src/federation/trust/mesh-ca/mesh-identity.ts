@@ -36,11 +36,13 @@ function signingReport(tx: ReadTx): Partial<ServerTrustReport> {
 
 async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
   const { state, clock } = core.dependencies
+  // Taken here, because `core.view` reads the state, which a transaction does not allow.
+  const { serversOf } = core.view
   const advanced = (tx: ReadTx): FederationTrust | undefined => {
     const trust = tx.federationTrust()
     const rootIds = (tx.caRoots()?.Roots ?? []).map(({ ID }) => ID)
     if (trust?.Primary !== core.datacenter || rootIds.length === 0) return undefined
-    const view = { serversOf: core.view.serversOf, trust, reportOf: (name: string) => tx.memberReports.get(name) }
+    const view = { serversOf, trust, reportOf: (name: string) => tx.memberReports.get(name) }
     const { leafTtlMs } = ca.ca.configuration.settings
     const next = withIssuersAdvanced(view, { rootIds, leafTtlMs, nowMs: clock.wallMs() })
     return next === trust ? undefined : next
