@@ -2,7 +2,7 @@
  * The server port with client agents whose certificates come from a different CA than the server certificates.
  */
 import assert from 'node:assert/strict'
-import { generateKeyPairSync, type KeyObject } from 'node:crypto'
+import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { after, test } from 'node:test'
@@ -18,7 +18,7 @@ import {
   type Signer,
   signerFromPem,
 } from '#codec'
-import { meshRootsIn } from './client-ca.ts'
+import { isSignedByMeshCa, meshRootsIn } from './client-ca.ts'
 import { ServerPort } from './server-port.ts'
 import type { ConnectionInfo } from './server-port-options.ts'
 
@@ -143,8 +143,21 @@ test("ServerPort accepts a server whose certificate comes from an intermediate o
 })
 
 test("a CA that is both the servers' CA and a mesh root counts as the servers' CA", () => {
-  assert.deepEqual([...meshRootsIn(`${rootPem}${ca.certPem}`, ca.certPem)], ['CN=mesh root'])
-  assert.deepEqual([...meshRootsIn('', ca.certPem)], [])
+  const roots = meshRootsIn(`${rootPem}${ca.certPem}`, ca.certPem)
+  assert.equal(isSignedByMeshCa('CN=mesh root', roots), true)
+  assert.equal(isSignedByMeshCa(new X509Certificate(ca.certPem).subject, roots), false)
+})
+
+test('ServerPort never takes the holder of a named intermediate for a server, however it spells its name', async () => {
+  const { heard, refused, dial } = await port()
+  const between = intermediate(meshName('dc3.1798376400'), mesh)
+  for (const name of ['dc3.1798376400', ' DC3.1798376400 ']) {
+    const shown = leaf(SERVICE, { ...between, subject: meshName(name) })
+    const stranger = dial(3, { ...shown, cert: shown.cert + between.certPem })
+    stranger.resume()
+    await once(stranger, 'close')
+  }
+  assert.deepEqual([refused('client certificate is not for a client agent'), heard.length], [2, 0])
 })
 
 test('ServerPort accepts a client without a certificate only after byte 7, and only briefly', async () => {

@@ -2,14 +2,24 @@
  * Determines which CA signed a client certificate, on a port that trusts both the servers' CA and the mesh CA.
  *
  * Node.js verifies the certificate but does not report which root the certificate chains to, so this module examines
- * the issuer name instead. Mesh certificates are signed by a mesh root or by an intermediate with an empty subject.
- * Every other CA has a non-empty subject (RFC 5280 §4.1.2.6), which must appear as the issuer of the certificates that
- * it signs. An empty issuer therefore always means the mesh CA.
+ * the issuer name instead. Mesh certificates are signed by a mesh root, by an intermediate with an empty subject, or by
+ * an intermediate that the primary has named `<datacenter>.<generation>`. Every other CA has a non-empty subject
+ * (RFC 5280 §4.1.2.6), which must appear as the issuer of the certificates that it signs. An empty issuer therefore
+ * always means the mesh CA.
  */
 import { certificatesFromPem } from '#codec'
 
-/** The subject names of the mesh's root certificates, which distinguish mesh certificates from server certificates. */
-export type MeshRoots = ReadonlySet<string>
+/** The subject names of the mesh's roots and of the servers' CAs, which distinguish their certificates. */
+export interface MeshRoots {
+  readonly mesh: ReadonlySet<string>
+  readonly servers: ReadonlySet<string>
+}
+
+/**
+ * The generation in an intermediate's name. The pattern is not anchored, because TLS matches names without regard to
+ * case and white space, so whoever holds an intermediate can spell its name in many ways.
+ */
+const GENERATION = /\.\d{10}/
 
 const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFromPem(pem, 'CA'))
 
@@ -21,10 +31,10 @@ const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFr
 export function meshRootsIn(meshCaPem: string, serversCaPem: string): MeshRoots {
   const servers = certificatesIn(serversCaPem).map(({ subject }) => subject)
   const mesh = certificatesIn(meshCaPem).map(({ subject }) => subject)
-  return new Set(mesh.filter((name) => !servers.includes(name)))
+  return { mesh: new Set(mesh), servers: new Set(servers) }
 }
 
 /** Whether a TLS-verified certificate with this issuer was signed by the mesh CA. */
 export function isSignedByMeshCa(issuer: string | undefined, roots: MeshRoots): boolean {
-  return !issuer || roots.has(issuer)
+  return !issuer || (!roots.servers.has(issuer) && (roots.mesh.has(issuer) || GENERATION.test(issuer)))
 }
