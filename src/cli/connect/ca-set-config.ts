@@ -1,11 +1,22 @@
 /**
  * `hanse connect ca set-config`: updates the mesh CA configuration. Changing the key type rotates the root.
  */
-import { withAgent } from '../agent-api.ts'
+import { IndexedCARoots } from '#codec'
+import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
+
+const ROOT_UNCHANGED =
+  'The root certificate and its key are unchanged. To replace them, run: hanse federation rotate mesh-root'
+
+/** Returns a text that changes when a root is added or activated; undefined if the roots cannot be read. */
+async function rootIdsOf(agent: AgentApi): Promise<string | undefined> {
+  const route = { path: '/v1/connect/ca/roots', kind: IndexedCARoots }
+  const roots = await agent.get('Error reading the roots', route, { consistent: true }).catch(() => undefined)
+  return roots && [roots.ActiveRootID, ...(roots.Roots ?? []).map(({ ID }) => ID)].join()
+}
 
 export const command: Command = {
   name: 'connect ca set-config',
@@ -30,8 +41,11 @@ root. The old root cross-signs the new root, so that connections keep working wh
     const forced = context.flags.bool('force-without-cross-signing') ? { ForceWithoutCrossSigning: true } : {}
     return withAgent(context, async (agent) => {
       const body = { ...configuration, ...forced }
+      const before = await rootIdsOf(agent)
       await agent.send('Error setting CA configuration', 'PUT', '/v1/connect/ca/configuration', { body })
       context.print('Configuration updated!')
+      const after = await rootIdsOf(agent)
+      if (before !== undefined && before === after) context.warn(ROOT_UNCHANGED)
       return 0
     })
   },
