@@ -27,6 +27,7 @@ import {
   withoutPendingRotation,
 } from './primary.ts'
 import { type PrimaryCAClient, watchPrimaryRoots } from './primary-client.ts'
+import type { IntermediateCaller } from './primary-issuers.ts'
 import { type RotationProgress, type RotationRequest, rootFilesProblem, rotationProgress } from './primary-staging.ts'
 import { type RootFilePaths, RootFiles } from './root-files.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
@@ -66,7 +67,7 @@ export interface CADriverDependencies {
 
 type Request =
   | { kind: 'sign-leaf'; csr: string }
-  | { kind: 'sign-intermediate'; csr: string; datacenter: string | undefined }
+  | { kind: 'sign-intermediate'; csr: string; caller: IntermediateCaller | undefined }
   | { kind: 'configure'; configuration: CAConfiguration }
 type Input = PrimaryInput | SecondaryInput
 const SECONDARY_INPUTS = new Set<Input['kind']>(['follow', 'roots', 'intermediate', 'intermediate-refused'])
@@ -177,11 +178,10 @@ export class CADriver {
   /**
    * Signs a secondary datacenter's intermediate. Works only in the primary.
    *
-   * @param datacenter - the datacenter in the caller's server certificate, after which the intermediate is named
    * @returns PEM
    */
-  async signIntermediate(csr: string, datacenter?: string): Promise<string> {
-    const result = await this.#request({ kind: 'sign-intermediate', csr, datacenter })
+  async signIntermediate(csr: string, caller?: IntermediateCaller): Promise<string> {
+    const result = await this.#request({ kind: 'sign-intermediate', csr, caller })
     if (typeof result !== 'string') throw caError('CA_NOT_READY', {})
     return result
   }

@@ -25,6 +25,14 @@ import { signsWithRoot } from './primary-roots.ts'
 import { lastResortAtMs, type StagedSigner } from './staging.ts'
 import { activeMember, isFormerMember } from './trust-record.ts'
 
+/** The server that requests an intermediate. */
+export interface IntermediateCaller {
+  /** The datacenter in the caller's server certificate. */
+  readonly datacenter: string | undefined
+  /** False for Consul and earlier releases. They get a named intermediate only if proxies would reject any other. */
+  readonly acceptsName: boolean
+}
+
 /** Returns the trust record if this datacenter may change it. */
 export function ownTrust({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
   return trust && foldCase(trust.Primary) === foldCase(datacenter) ? trust : undefined
@@ -73,16 +81,16 @@ function issueNamed<S extends CACore>(
 }
 
 /**
- * Signs a secondary's intermediate. It is unnamed only if there is no record to list it in and proxies check no issuers.
+ * Signs a secondary's intermediate. It is never unnamed while proxies check issuers.
  *
  * @throws CA_NOT_READY, CA_ISSUER_REFUSED, CA_TOO_MANY_ISSUERS, and the errors of an unusable CSR
  */
 export function signIntermediate<S extends CACore>(
   state: S,
-  call: { readonly requestId: number; readonly csr: string; readonly datacenter?: string | undefined },
+  call: { readonly requestId: number; readonly csr: string; readonly caller?: IntermediateCaller | undefined },
   context: CAStepContext,
 ): Step<S> {
-  const { requestId, datacenter } = call
+  const { requestId, caller: { datacenter, acceptsName } = {} } = call
   const { authority } = state
   if (!authority) throw caError('CA_NOT_READY', {})
   const refusal = (reason: string) => caError('CA_ISSUER_REFUSED', { reason })
@@ -95,12 +103,14 @@ export function signIntermediate<S extends CACore>(
     throw refusal(`"${datacenter}" is no longer a member of the federation`)
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
-  if (isSecondary && trust && activeMember(trust, datacenter)) {
+  const isMember = isSecondary && trust !== undefined && activeMember(trust, datacenter) !== undefined
+  if (isMember && (acceptsName || trust.IssuerBinding === 'enforced')) {
     checkIssuerRate(trust, datacenter, authority.rootId, context.nowMs)
     const issued = issueNamed(state, authority, { datacenter, publicKey: request.publicKey, trust }, context)
     return { state: issued.state, effects: [...issued.stored, issued.recorded, replyOk(requestId, issued.certPem)] }
   }
-  if (context.trust?.IssuerBinding) throw refusal('the caller has no server certificate of a secondary datacenter')
+  if (context.trust?.IssuerBinding && !isMember)
+    throw refusal('the caller has no server certificate of a secondary datacenter')
   const { state: next, serial, stored } = allocateSerialNumber(state)
   const ttlMs = state.configuration.settings.intermediateTtlMs
   const pem = makeIntermediate(request, authority.signer, serial, context.nowMs, ttlMs)

@@ -36,7 +36,13 @@ import { certificateId } from './certificates.ts'
 import { type CheckedConfiguration, checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
-import { ownIssuerWakeAtMs, reconcileOwnIssuer, signIntermediate, stageOwnIssuer } from './primary-issuers.ts'
+import {
+  type IntermediateCaller,
+  ownIssuerWakeAtMs,
+  reconcileOwnIssuer,
+  signIntermediate,
+  stageOwnIssuer,
+} from './primary-issuers.ts'
 import { generatedRoot, installRoot, otherRoots, pruneRoots, pruneWakeAtMs, signsWithRoot } from './primary-roots.ts'
 import {
   advanceRotation,
@@ -76,12 +82,11 @@ export type PrimaryInput =
   | { readonly kind: 'key-failed'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
   | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
-  /** `datacenter` is the one in the caller's server certificate. */
   | {
       readonly kind: 'sign-intermediate'
       readonly requestId: number
       readonly csr: string
-      readonly datacenter?: string | undefined
+      readonly caller?: IntermediateCaller | undefined
     }
   | { readonly kind: 'rotation'; readonly rotation: RotationRequest }
   /** Runs scheduled work. Sent at `primaryWakeAtMs()`, and harmless at any other time. */

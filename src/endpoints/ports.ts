@@ -86,7 +86,10 @@ export interface EventPort {
 export interface CAPort {
   sign(csr: string): Promise<IssuedCert>
   /** Signs an intermediate CA for the datacenter in the caller's certificate. @returns the certificate in PEM */
-  signIntermediate(csr: string, datacenter: string | undefined): Promise<string>
+  signIntermediate(
+    csr: string,
+    caller: { readonly datacenter: string | undefined; readonly acceptsName: boolean },
+  ): Promise<string>
   configure(configuration: CAConfiguration): Promise<void>
 }
 

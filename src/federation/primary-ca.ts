@@ -34,7 +34,7 @@ export function createPrimaryCaClient(
     signIntermediate: (CSR) =>
       endpoints().call(
         connectCa.signIntermediate,
-        CASignRequest.of({ Datacenter: endpoints().primaryDatacenter, CSR, Token: token() }),
+        CASignRequest.of({ Datacenter: endpoints().primaryDatacenter, CSR, AcceptsName: true, Token: token() }),
         { internal: true },
       ),
   }

@@ -83,6 +83,11 @@ export type ConnectAuthorizeRequest = ReturnType<typeof ConnectAuthorizeRequest.
 export const CASignRequest = struct('CASignRequest', {
   Datacenter: string,
   CSR: string,
+  /**
+   * Hanse extension: the secondary can use an intermediate that has a subject. With `auto_encrypt`, earlier releases
+   * recognize the mesh's certificates by their empty issuer.
+   */
+  AcceptsName: wireOnly(wireOmitEmpty(bool)),
   Token: string,
 })
 export type CASignRequest = ReturnType<typeof CASignRequest.of>

@@ -124,13 +124,14 @@ export const signIntermediate = callOperation({
   hasExternalEffects: true,
   callers: () => ANY_DATACENTER,
   authorize: (_, permissions) => requireOperatorWrite(permissions),
-  async run(context, { CSR, Token }) {
+  async run(context, { CSR, Token, AcceptsName }) {
     const { callerDatacenter, state } = context
     const member = activeMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
     // Whoever holds the federation secret has a token with operator:write, and can forge any server certificate.
     if (member?.JoinedBy === 'invitation' && !member.CredentialHashes?.includes(credentialHash(Token))) {
       throw caError('CA_ISSUER_REFUSED', { reason: `the caller has no member credential of "${member.Datacenter}"` })
     }
-    return requireCA(context).signIntermediate(CSR, callerDatacenter)
+    const acceptsName = AcceptsName || member?.JoinedBy === 'invitation'
+    return requireCA(context).signIntermediate(CSR, { datacenter: callerDatacenter, acceptsName })
   },
 })
