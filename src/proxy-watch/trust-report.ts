@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, IdentityMemo, type Timer } from '#base'
-import { authorityKeyIdOf } from '#ca'
+import { authorityKeyIdOf, readServedRoots } from '#ca'
 import { ProxyTrustReport } from '#codec'
 import type { ProxyIssuerPolicy, ProxyLeaf } from '#mesh'
 import type { State } from '#state'
@@ -54,7 +54,7 @@ export class ProxyTrustReporter {
   report(): ProxyTrustReport {
     const { datacenter, state, ledger, cachedLeafKeyIds } = this.#sources
     const { value, watch } = state.read((tx) => ({
-      roots: tx.caRoots()?.Roots ?? [],
+      roots: readServedRoots(tx),
       policy: readIssuerPolicy(state, tx, datacenter),
     }))
     this.#unwatch()
