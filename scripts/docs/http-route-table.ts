@@ -297,6 +297,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Retires `Datacenter`, by default the local one (`hanse federation leave`).',
       'acl:write and operator:write',
     ],
+    'PUT /v1/federation/promote': [
+      'Makes `Candidate` the primary (`hanse federation promote`). `PrimaryLost` and `Force` correspond to the flags.',
+      'acl:write and operator:write, on a global token',
+    ],
     'GET /v1/federation/rotation': [
       'Returns the rotation in progress, or the last one. With `?target=` and optionally `&compromised`, also returns the plan for that target.',
       'operator:read; also acl:read with `compromised`',

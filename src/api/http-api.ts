@@ -28,6 +28,7 @@ import { keyringRoutes } from './routes/keyring.ts'
 import { kvRoutes } from './routes/kv.ts'
 import { operatorRoutes } from './routes/operator.ts'
 import { peeringRoutes } from './routes/peering.ts'
+import { promotionRoutes } from './routes/promotion.ts'
 import { queryRoutes } from './routes/query.ts'
 import { rotationRoutes } from './routes/rotation.ts'
 import { sessionRoutes } from './routes/session.ts'
@@ -106,6 +107,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
       ...connectAuthorizeRoutes(context),
       ...eventRoutes(context, agent),
       ...federationRoutes(context, agent),
+      ...promotionRoutes(context),
       ...invitationRoutes(context),
       ...keyringRoutes(context),
       ...operatorRoutes(context),

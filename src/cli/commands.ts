@@ -218,6 +218,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Lists the members of the federation, how they joined, and their certificates',
     load: () => import('./federation/members.ts'),
   },
+  'federation promote': {
+    summary: 'Makes a secondary datacenter the primary',
+    load: () => import('./federation/promote.ts'),
+  },
   'federation rotate': {
     summary: 'Replaces gossip keys, CAs or replication credentials in all datacenters',
     load: () => import('./federation/rotate.ts'),

@@ -25,6 +25,7 @@ import { requireHanseServers, type StatusOperation, statusOperation } from './st
 import { addSecretsCheck } from './trust/kubernetes/secrets-check.ts'
 import { addMembership } from './trust/members/membership.ts'
 import { currentProtections, lostEvictionProblems } from './trust/members/status.ts'
+import { addPromotion } from './trust/promotion/promotions.ts'
 import { TrustRuntime } from './trust/trust-runtime.ts'
 import type { LocalServers } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
@@ -135,6 +136,7 @@ export class Federation {
       ...link,
       requireFederationStates: () => this.#requireFederationStates(),
     })
+    addPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability })
     this.statusOperation = statusOperation(options.nodeName, () => this.#status())
     const others = () => this.router.datacenters().filter((name) => name !== options.datacenter)
     this.#history = new FederationHistory({ ...dependencies, datacenters: others })

@@ -335,6 +335,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /not federated/,
     status: 400,
   },
+  'PUT /v1/federation/promote': {
+    needs: [acl('write'), operator('write')],
+    body: { Candidate: 'dc2' },
+    shows: /not federated/,
+    status: 400,
+  },
   'GET /v1/federation/rotation': { needs: [operator('read')], shows: /not federated/, status: 400 },
   'PUT /v1/federation/rotation': {
     needs: [acl('write'), operator('write')],

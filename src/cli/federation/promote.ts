@@ -1,0 +1,64 @@
+/**
+ * `hanse federation promote`: makes a secondary the primary, as planned or after the loss of the primary.
+ */
+import { PromoteReply } from '#codec'
+import { withAgent } from '../agent-api.ts'
+import { CLIENT_FLAGS } from '../api-flags.ts'
+import type { Command } from '../command.ts'
+import { confirm } from '../confirm.ts'
+
+/** The server waits for other datacenters several times. */
+const TIMEOUT_MS = 60_000
+
+function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply, isLost: boolean): string {
+  const lines = [
+    From === ''
+      ? `Datacenter "${Primary}" is already the primary (epoch ${Epoch}).`
+      : `Datacenter "${Primary}" is now the primary, in place of "${From}" (epoch ${Epoch}).`,
+    ...(Following?.length ? [`Following it: ${Following.join(', ')}`] : []),
+    ...(Pending ?? []).map(({ Datacenter, Reason }) => `Not following yet: ${Datacenter}: ${Reason}`),
+  ]
+  if (From === '') return lines.join('\n')
+  lines.push(
+    'The new primary is replacing the CA keys that stayed in the old one. To follow that, run: hanse federation members',
+    `Auth methods are not replicated. Create those that issue global tokens in "${From}" again in "${Primary}".`,
+  )
+  if (isLost) lines.push(`If "${From}" will not return, run: hanse federation evict ${From}`)
+  return lines.join('\n')
+}
+
+export const command: Command = {
+  name: 'federation promote',
+  usage: 'DATACENTER',
+  help: `The primary stops accepting global writes for a moment, waits until DATACENTER has replicated everything, and becomes a
+secondary. All datacenters then follow the new primary, without a restart and without a change of their configuration. Calls between
+services continue. If the command is interrupted, run it again.
+
+With -primary-lost, the primary takes no part, and is fenced when it returns. The command is refused while the primary responds, and if
+DATACENTER lags behind another secondary. Changes that the lost primary had not replicated are dropped.
+
+The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write.`,
+  args: [1, 1],
+  flagsAnywhere: true,
+  flags: {
+    ...CLIENT_FLAGS,
+    'primary-lost': { kind: 'bool', help: 'Promote without the primary, which must not respond' },
+    force: {
+      kind: 'bool',
+      help: 'With -primary-lost, promote even if the datacenter lags behind, or another secondary still reaches the primary',
+    },
+    'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
+  },
+  async run(context) {
+    const [Candidate = ''] = context.args
+    const body = { Candidate, PrimaryLost: context.flags.bool('primary-lost'), Force: context.flags.bool('force') }
+    if (!(await confirm(context, `Make "${Candidate}" the primary datacenter?`))) return 1
+    return withAgent(context, async (agent) => {
+      const options = { body, timeoutMs: TIMEOUT_MS }
+      const response = await agent.send('Error promoting the datacenter', 'PUT', '/v1/federation/promote', options)
+      const reply = PromoteReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
+      context.print(outcomeText(reply, body.PrimaryLost))
+      return 0
+    })
+  },
+}

@@ -1,0 +1,42 @@
+/**
+ * The calls between datacenters during a promotion. They carry no token, because the primary may be lost.
+ */
+import { messageOf } from '#base'
+import { decode, EmptyReadRequest, encode } from '#codec'
+import type { CallOperation } from '#endpoints'
+import type { TrustCore } from '../trust-core.ts'
+
+const PING_TIMEOUT_MS = 3_000
+/** Leaves time for a ping by the other datacenter. */
+const CALL_TIMEOUT_MS = 8_000
+const MAX_REASON_LENGTH = 500
+
+/** Calls an operation in any datacenter. The call is tried even if the datacenter was unreachable a moment ago. */
+export async function callDatacenter<A extends object, R>(
+  core: TrustCore,
+  datacenter: string,
+  operation: CallOperation<A, R>,
+  args: A,
+  timeoutMs = CALL_TIMEOUT_MS,
+): Promise<R> {
+  if (datacenter === core.datacenter) return core.endpoints.call(operation, args, { internal: true })
+  const { router } = core.dependencies
+  const call = { datacenter, method: operation.name, body: encode(operation.args, args), timeoutMs }
+  return decode(operation.reply, await router.forward({ ...call, own: true, probe: true }))
+}
+
+/** Whether any server of another datacenter responds right now. */
+export function responds(core: TrustCore, datacenter: string): Promise<boolean> {
+  const ping = { method: 'Status.Ping', body: encode(EmptyReadRequest, EmptyReadRequest.of()) }
+  const call = { datacenter, ...ping, timeoutMs: PING_TIMEOUT_MS, own: true, probe: true }
+  return core.dependencies.router.forward(call).then(
+    () => true,
+    () => false,
+  )
+}
+
+/** Returns an error or a text from another datacenter in a form that is safe to show to an operator. */
+export function reasonOf(cause: unknown): string {
+  const text = typeof cause === 'string' ? cause : messageOf(cause)
+  return text.slice(0, MAX_REASON_LENGTH).replace(/\p{Cc}/gu, ' ')
+}

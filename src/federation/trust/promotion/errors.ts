@@ -1,0 +1,65 @@
+/**
+ * Errors of `hanse federation promote`. Unless its message says otherwise, an error means that nothing has changed.
+ */
+import { errorTable } from '#base'
+
+type Refusal = {
+  readonly candidate: string
+  readonly reason: string
+}
+
+const refused = ({ candidate, reason }: Refusal) => `Cannot promote "${candidate}": ${reason}`
+
+export const promotionError = errorTable({
+  PROMOTION_INVALID: {
+    status: 400,
+    message: refused,
+    hint: () => 'to list the members, run: hanse federation members',
+  },
+  PROMOTION_UNAUTHORIZED: {
+    status: 403,
+    message: refused,
+    hint: () => 'use a global token with acl:write and operator:write that every datacenter has replicated',
+  },
+  PROMOTION_UNSUPPORTED: {
+    status: 409,
+    message: refused,
+    hint: () => 'upgrade or evict that datacenter, or edit primary_datacenter on all servers instead',
+  },
+  PROMOTION_NO_TOKENS: {
+    status: 409,
+    message: ({ candidate }: { candidate: string }) =>
+      refused({ candidate, reason: 'it does not replicate tokens, so all global tokens would be lost' }),
+    hint: () => 'promote another secondary, or set acl.enable_token_replication there while the primary is running',
+  },
+  PROMOTION_LAGS: {
+    status: 409,
+    message: ({ candidate, reason }: Refusal) => refused({ candidate, reason: `it lags behind: ${reason}` }),
+    hint: () =>
+      'repair its replication (hanse federation status), or promote another secondary; if the primary is lost, -force accepts the loss of the missing changes',
+  },
+  PROMOTION_PRIMARY_RESPONDS: {
+    status: 409,
+    message: ({ candidate, primary, witness }: { candidate: string; primary: string; witness: string }) =>
+      refused({ candidate, reason: `primary "${primary}" is not lost: it responds to "${witness}"` }),
+    hint: () => 'run the command without -primary-lost, or stop the servers of the primary first',
+  },
+  PROMOTION_UNREACHABLE: {
+    status: 503,
+    message: ({ candidate, datacenter, reason }: Refusal & { datacenter: string }) =>
+      refused({ candidate, reason: `"${datacenter}" did not respond: ${reason}` }),
+    hint: () =>
+      'run the command again, which also completes an interrupted promotion; if the primary is lost, add -primary-lost',
+  },
+  PROMOTION_REFUSED: {
+    status: 409,
+    message: refused,
+    hint: () =>
+      'the primary has refused to hand over; to find the cause, run in the candidate: hanse federation status',
+  },
+  PROMOTION_CONFLICT: {
+    status: 409,
+    message: refused,
+    hint: () => 'to see which datacenter is the primary, run: hanse federation status',
+  },
+})

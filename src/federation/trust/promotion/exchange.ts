@@ -1,0 +1,173 @@
+/**
+ * Spreads the latest promotion among the datacenters. Two leaders exchange what they know in one call, so a datacenter
+ * that was away, and an old primary that returns, learn of a promotion from whichever member they reach first.
+ */
+import { type Logger, messageOf } from '#base'
+import { activeMembers } from '#ca'
+import { type PromotionNotice, PromotionReply, PromotionRequest } from '#codec'
+import { ANY_DATACENTER, type CallOperation } from '#endpoints'
+import { limitedLogger } from '#net'
+import type { ReadTx } from '#state'
+import type { Reachability } from '../../gateways/reachability.ts'
+import { asServer } from '../../wan/servers.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { unsupportedReason } from '../waits.ts'
+import { type AdoptionContext, adoptPromotion } from './adoption.ts'
+import { callDatacenter, reasonOf } from './calls.ts'
+import { malformation, missingAuthorization, noticeOf, supersedes } from './notice.ts'
+
+const RETRY_MS = 1_000
+/** How often an exchange is repeated, in case the other datacenter has restored a snapshot or learned something. */
+const REPEAT_MS = 30_000
+
+export function adoptionContext({ datacenter, endpoints, dependencies }: TrustCore): AdoptionContext {
+  const { random, clock } = dependencies
+  return { datacenter, hasAcls: endpoints.acl.enabled, random, wallMs: clock.wallMs() }
+}
+
+export class PromotionExchange {
+  readonly #core: TrustCore
+  readonly #reachability: Pick<Reachability, 'path' | 'onChange'>
+  readonly #refusals: Logger
+  /** Asks the primary whether it knows of a promotion. Set on the leader. */
+  #askPrimary = () => {}
+
+  constructor(core: TrustCore, reachability: Pick<Reachability, 'path' | 'onChange'>) {
+    this.#core = core
+    this.#reachability = reachability
+    this.#refusals = limitedLogger(core.dependencies.log, core.dependencies.clock)
+  }
+
+  readonly operation: CallOperation<PromotionRequest, PromotionReply> = {
+    name: 'Federation.ExchangePromotion',
+    access: 'call',
+    args: PromotionRequest,
+    reply: PromotionReply,
+    scope: 'here',
+    onLeader: true,
+    callers: () => ANY_DATACENTER,
+    publicReason: "a promotion carries the signature of the operator's token, and contains no secret",
+    run: async ({ callerDatacenter = '' }, { Notice }) => {
+      const Refusal = (Notice && (await this.#consider(Notice, callerDatacenter, false))) ?? ''
+      if (Refusal !== '') this.#askPrimary()
+      return PromotionReply.of({ Notice: noticeOf(this.#core.record()), Refusal })
+    },
+  }
+
+  /** Exchanges promotions with one datacenter. @param Notice - by default, the latest one known here */
+  async with(datacenter: string, Notice = noticeOf(this.#core.record())): Promise<PromotionReply> {
+    const reply = await callDatacenter(this.#core, datacenter, this.operation, { Notice })
+    if (reply.Notice) await this.#consider(reply.Notice, datacenter, true)
+    return reply
+  }
+
+  /**
+   * Accepts a promotion if it is newer and genuine.
+   *
+   * @param isReply - whether this datacenter has made the call. A reply of the primary needs no signature, like
+   *   everything else that is replicated from the primary. That lets a datacenter follow which lacks the token.
+   * @returns why a newer promotion was refused
+   */
+  async #consider(notice: PromotionNotice, sender: string, isReply: boolean): Promise<string | undefined> {
+    const core = this.#core
+    const { state, log, clock } = core.dependencies
+    const judge = (tx: ReadTx) => {
+      const trust = tx.federationTrust()
+      if (trust === undefined) return { refusal: 'it has no list of members yet' }
+      if (!supersedes(notice, trust)) return {}
+      const isEndorsed = isReply && sender === trust.Primary && sender === core.primary
+      const verifier = { acl: core.endpoints.acl, wallMs: clock.wallMs() }
+      const refusal =
+        malformation(trust, notice) ?? (isEndorsed ? undefined : missingAuthorization(tx, notice, verifier))
+      return refusal === undefined ? { trust } : { refusal }
+    }
+    const first = state.read(judge).value
+    const { trust, refusal } =
+      first.trust === undefined
+        ? first
+        : await state
+            .write((tx) => {
+              const verdict = judge(tx)
+              if (verdict.trust) adoptPromotion(tx, verdict.trust, notice, adoptionContext(core))
+              return verdict
+            })
+            .then(({ value }) => value)
+    if (refusal !== undefined) this.#refusals.warn('refused a promotion', { sender, reason: refusal })
+    if (trust === undefined) return refusal
+    const facts = { primary: notice.Primary, epoch: notice.Epoch, accessor: notice.Promotion.AccessorID, sender }
+    if (trust.Primary !== core.datacenter) log.info('accepted a promotion', facts)
+    else log.warn('this datacenter was replaced as the primary; changes that were not replicated are dropped', facts)
+    return undefined
+  }
+
+  /** The leader's task: keeps exchanging promotions until the signal aborts. */
+  lead(signal: AbortSignal): void {
+    const core = this.#core
+    const { clock, log, wan } = core.dependencies
+    /** The promotion that each datacenter was last offered. */
+    const offered = new Map<string, string>()
+    const busy = new Set<string>()
+    const exchange = async (datacenter: string) => {
+      busy.add(datacenter)
+      const isSettled = await this.with(datacenter).then(
+        ({ Refusal }) => {
+          if (Refusal !== '') log.debug('a datacenter refused the promotion', { datacenter, reason: reasonOf(Refusal) })
+          return true
+        },
+        (error: unknown) => {
+          log.trace('failed to exchange promotions', { datacenter, error: messageOf(error) })
+          return false
+        },
+      )
+      if (!isSettled) offered.delete(datacenter)
+      clock.after(isSettled ? 0 : RETRY_MS, () => {
+        busy.delete(datacenter)
+        run()
+      })
+    }
+    const run = () => {
+      if (signal.aborted) return
+      const { Epoch, Primary } = core.record() ?? {}
+      const known = `${Epoch} ${Primary}`
+      for (const datacenter of this.#partners()) {
+        if (busy.has(datacenter) || offered.get(datacenter) === known) continue
+        offered.set(datacenter, known)
+        void exchange(datacenter)
+      }
+    }
+    const again = (datacenters: readonly (string | undefined)[]) => {
+      for (const datacenter of datacenters) offered.delete(datacenter ?? '')
+      run()
+    }
+    this.#askPrimary = () => again([core.primary])
+    const timer = clock.every(REPEAT_MS, () => again(this.#isCurious ? [...offered.keys()] : [core.primary]))
+    const stops = [
+      () => timer.cancel(),
+      core.onChange(run),
+      this.#reachability.onChange((datacenter) => again([datacenter])),
+      wan?.on((event) => {
+        if (event.type !== 'member-join' && event.type !== 'member-update') return
+        again(event.members.map((member) => asServer(member)?.datacenter))
+      }),
+    ]
+    signal.addEventListener('abort', () => stops.map((stop) => stop?.()), { once: true })
+    run()
+  }
+
+  /** Whether this datacenter could have missed a promotion that only a secondary can tell it of. */
+  get #isCurious(): boolean {
+    return this.#core.isPrimary || this.#reachability.path(this.#core.primary)?.reachable !== true
+  }
+
+  /** The datacenters to exchange promotions with. While nothing happens, a secondary talks only to its primary. */
+  #partners(): readonly string[] {
+    const core = this.#core
+    const trust = core.record()
+    const names =
+      this.#isCurious || trust?.Promotion ? activeMembers(trust).map(({ Datacenter }) => Datacenter) : [core.primary]
+    return names.filter((name) => {
+      const alive = core.dependencies.router.servers(name).filter(({ status }) => status === 'alive')
+      return trust !== undefined && name !== core.datacenter && alive.length > 0 && !unsupportedReason(alive)
+    })
+  }
+}

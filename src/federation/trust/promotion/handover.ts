@@ -1,0 +1,155 @@
+/**
+ * The primary's side of a planned promotion: stops global writes, waits until the candidate has replicated everything,
+ * and steps down.
+ *
+ * Stepping down is one transaction in the primary's store, so a handover either happens or does not. Only the leader
+ * that has raised the write fence can commit. Any other leader lowers a fence that it finds.
+ */
+import { sleep, uuid } from '#base'
+import { activeMember, compareTrustVersions } from '#ca'
+import { Empty, type PromotionNotice, PromotionRequest, type ReplicaState, type ReplicaStateRequest } from '#codec'
+import { ANY_DATACENTER, type CallOperation, WRITE_FENCE } from '#endpoints'
+import type { ReadTx } from '#state'
+import { storedPrimary } from '../effective-primary.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { adoptPromotion } from './adoption.ts'
+import { callDatacenter, reasonOf } from './calls.ts'
+import { promotionError } from './errors.ts'
+import { adoptionContext } from './exchange.ts'
+import { malformation, missingAuthorization } from './notice.ts'
+
+/** How long the candidate gets to catch up: once before the write fence is raised, and once behind it. */
+const CATCH_UP_MS = 4_000
+const RETRY_MS = 100
+
+export class Handover {
+  readonly #core: TrustCore
+  readonly #replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
+  /** Identifies the handover that this server is running, in the write fence. */
+  #running: string | undefined
+  readonly #lowerFence: () => void
+
+  constructor(core: TrustCore, replicaState: CallOperation<ReplicaStateRequest, ReplicaState>) {
+    this.#core = core
+    this.#replicaState = replicaState
+    this.#lowerFence = core.addReconciler('primary', 'resume writes after a promotion', () =>
+      this.#lowerAbandonedFence(),
+    )
+  }
+
+  readonly operation: CallOperation<PromotionRequest, Empty> = {
+    name: 'Federation.Handover',
+    access: 'write',
+    args: PromotionRequest,
+    reply: Empty,
+    scope: 'here',
+    onLeader: true,
+    callers: () => ANY_DATACENTER,
+    publicReason: "the promotion carries the signature of the operator's token",
+    run: async (_, { Notice }) => {
+      if (Notice === null) throw promotionError('PROMOTION_INVALID', { candidate: '', reason: 'the request is empty' })
+      await this.#handOver(Notice)
+      return Empty.of()
+    },
+  }
+
+  async #handOver(notice: PromotionNotice): Promise<void> {
+    const { state, random, log } = this.#core.dependencies
+    const candidate = reasonOf(notice.Primary)
+    state.read((tx) => this.#requireValid(tx, notice))
+    requireSupportedMembers(this.#core, candidate)
+    if (this.#running !== undefined) {
+      throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'another promotion is in progress' })
+    }
+    const id = uuid(random)
+    this.#running = id
+    try {
+      // Writes stop only for a candidate that is known to keep up.
+      await this.#untilCaughtUp(candidate, async () => true)
+      await state.write((tx) => {
+        this.#requireValid(tx, notice)
+        tx.putTrustSecret(WRITE_FENCE, id)
+      })
+      await this.#untilCaughtUp(candidate, (replica) => this.#stepDown(notice, id, replica))
+      log.info('handed the role of the primary over', { primary: candidate, epoch: notice.Epoch })
+    } finally {
+      this.#running = undefined
+      await this.#lowerAbandonedFence().catch(this.#lowerFence)
+    }
+  }
+
+  /** @returns the trust record @throws PROMOTION_INVALID, PROMOTION_UNAUTHORIZED, PROMOTION_CONFLICT */
+  #requireValid(tx: ReadTx, notice: PromotionNotice) {
+    const { datacenter, endpoints, dependencies } = this.#core
+    const { From, MemberID, PrimaryLost } = notice.Promotion
+    const candidate = reasonOf(notice.Primary)
+    const trust = tx.federationTrust()
+    if (trust?.Primary !== datacenter || From !== datacenter || notice.Epoch !== trust.Epoch + 1) {
+      throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'the primary has changed in the meantime' })
+    }
+    const isMember = activeMember(trust, notice.Primary)?.ID === MemberID
+    const invalid = malformation(trust, notice) ?? (isMember && !PrimaryLost ? undefined : 'it is not a secondary')
+    if (invalid !== undefined) throw promotionError('PROMOTION_INVALID', { candidate, reason: invalid })
+    const reason = missingAuthorization(tx, notice, { acl: endpoints.acl, wallMs: dependencies.clock.wallMs() })
+    if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
+    return trust
+  }
+
+  /** Makes the candidate replicate until `accept` takes its replica. @throws PROMOTION_LAGS, PROMOTION_NO_TOKENS */
+  async #untilCaughtUp(candidate: string, accept: (replica: ReplicaState) => Promise<boolean>): Promise<void> {
+    const { clock } = this.#core.dependencies
+    const deadlineMs = clock.nowMs() + CATCH_UP_MS
+    for (;;) {
+      const call = callDatacenter(this.#core, candidate, this.#replicaState, { CatchUp: true }, CATCH_UP_MS)
+      const replica = await call.catch((error: unknown) => {
+        throw promotionError('PROMOTION_LAGS', { candidate, reason: `it did not respond: ${reasonOf(error)}` }, error)
+      })
+      if (replica.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
+      if (replica.Lag === '' && (await accept(replica))) return
+      if (clock.nowMs() >= deadlineMs) {
+        const reason = reasonOf(replica.Lag) || 'it has not replicated the list of members'
+        throw promotionError('PROMOTION_LAGS', { candidate, reason })
+      }
+      await sleep(clock, RETRY_MS)
+    }
+  }
+
+  /** @returns false if the candidate lacks the latest trust record, which the write fence does not freeze */
+  async #stepDown(notice: PromotionNotice, id: string, replica: ReplicaState): Promise<boolean> {
+    const { value } = await this.#core.dependencies.state.write((tx) => {
+      const trust = this.#requireValid(tx, notice)
+      if (tx.trustSecrets.get(WRITE_FENCE) !== id) {
+        const reason = 'the primary has elected another leader, which has resumed writes'
+        throw promotionError('PROMOTION_CONFLICT', { candidate: notice.Primary, reason })
+      }
+      if (compareTrustVersions(replica, trust) !== 0) return false
+      adoptPromotion(tx, trust, notice, adoptionContext(this.#core))
+      return true
+    })
+    return value
+  }
+
+  async #lowerAbandonedFence(): Promise<void> {
+    const { datacenter, dependencies } = this.#core
+    const isAbandoned = (tx: ReadTx) => {
+      const fence = tx.trustSecrets.get(WRITE_FENCE)
+      const primary = storedPrimary(tx)?.Datacenter ?? this.#core.primary
+      return fence !== undefined && fence !== this.#running && primary === datacenter
+    }
+    if (!dependencies.state.read(isAbandoned).value) return
+    await dependencies.state.write((tx) => isAbandoned(tx) && tx.deleteTrustSecret(WRITE_FENCE))
+  }
+}
+
+/**
+ * Refuses a promotion that a member could not follow.
+ *
+ * @param isExcused - whether a member may be ignored
+ * @throws PROMOTION_UNSUPPORTED
+ */
+export function requireSupportedMembers(core: TrustCore, candidate: string, isExcused = (_: string) => false): void {
+  const unsupported = core.unsupportedMembers().filter(({ Datacenter }) => !isExcused(Datacenter))
+  if (unsupported.length === 0) return
+  const reasons = unsupported.map(({ Datacenter, Reason }) => `"${Datacenter}" would not follow, because ${Reason}`)
+  throw promotionError('PROMOTION_UNSUPPORTED', { candidate, reason: reasons.join('; ') })
+}

@@ -1,0 +1,87 @@
+/**
+ * Signs, verifies and orders promotions. Pure.
+ *
+ * A datacenter cannot ask a lost primary whether a promotion is genuine, and must not take a secondary's word for it.
+ * So the operator's global token signs the promotion, and each datacenter verifies the signature with its own replica
+ * of that token. The signature covers the cluster ID, the candidate's member ID and the epoch, so it is valid in one
+ * federation, for one membership, and only until the next promotion.
+ */
+import { AuthorizerCache, isExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
+import { activeMember } from '#ca'
+import type { FederationTrust, PromotionNotice } from '#codec'
+import { type AclPort, expandTokenLinks } from '#endpoints'
+import type { ReadTx } from '#state'
+import { isDatacenterName } from '../registration.ts'
+
+/** Limits how far one promotion raises the epoch, so that nobody can exhaust the number range. */
+const MAX_EPOCH_STEP = 1_000
+const MAX_FIELD_LENGTH = 128
+
+/** What a datacenter needs, besides its store, to verify a promotion. */
+export interface Verifier {
+  readonly acl: Pick<AclPort, 'enabled' | 'defaultPolicy'>
+  readonly wallMs: number
+}
+
+/** Returns the promotion that made the record's primary the primary, or null if there was none. */
+export function noticeOf(trust: FederationTrust | undefined): PromotionNotice | null {
+  return trust?.Promotion ? { Primary: trust.Primary, Epoch: trust.Epoch, Promotion: trust.Promotion } : null
+}
+
+/**
+ * Whether a promotion replaces the one in a record. Of two concurrent promotions, which have the same epoch, every
+ * datacenter picks the later one.
+ */
+export function supersedes(notice: PromotionNotice, known: Pick<FederationTrust, 'Primary' | 'Epoch' | 'Promotion'>) {
+  if (notice.Epoch !== known.Epoch) return notice.Epoch > known.Epoch
+  if (known.Promotion === null || notice.Primary === known.Primary) return false
+  const laterMs = Date.parse(notice.Promotion.At) - Date.parse(known.Promotion.At)
+  return laterMs === 0 ? notice.Primary < known.Primary : laterMs > 0
+}
+
+function signedPart(tx: ReadTx, { Primary, Epoch, Promotion }: PromotionNotice): Buffer {
+  const { From, At, AccessorID, MemberID, PrimaryLost } = Promotion
+  const clusterId = tx.caRoots()?.ClusterID ?? ''
+  return Buffer.from(
+    JSON.stringify([clusterId, Primary, MemberID, Epoch, From, Date.parse(At), PrimaryLost, AccessorID]),
+  )
+}
+
+/** @param secret - the secret of the token that `notice` names */
+export function signNotice(tx: ReadTx, notice: PromotionNotice, secret: string): PromotionNotice {
+  const Signature = signWithToken(secret, 'promotion', signedPart(tx, notice))
+  return { ...notice, Promotion: { ...notice.Promotion, Signature } }
+}
+
+/** Returns why this datacenter must not accept a promotion from anyone, or undefined if the promotion is well-formed. */
+export function malformation(trust: FederationTrust, { Primary, Epoch, Promotion }: PromotionNotice) {
+  const { From, AccessorID, MemberID, Signature } = Promotion
+  const isShort = [AccessorID, MemberID, Signature].every(({ length }) => length <= MAX_FIELD_LENGTH)
+  if (!isDatacenterName(Primary) || !isDatacenterName(From) || From === Primary || !isShort) return 'it is malformed'
+  if (Epoch > trust.Epoch + MAX_EPOCH_STEP) return `its epoch is more than ${MAX_EPOCH_STEP} ahead`
+  // A datacenter that was away may not know a member that joined since, but it never forgets that a membership ended.
+  const named = trust.Members?.find(({ ID }) => ID === MemberID)
+  if (named && named !== activeMember(trust, Primary)) return `"${Primary}" is no longer a member of the federation`
+  return undefined
+}
+
+/** Returns why a promotion is not authorized, or undefined if it is. */
+export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl, wallMs }: Verifier) {
+  const trust = tx.federationTrust()
+  // Without ACLs there are no operators to tell apart, and every member may already change everything.
+  if (!acl.enabled) {
+    const isMember = activeMember(trust, notice.Primary)?.ID === notice.Promotion.MemberID
+    return isMember ? undefined : `"${notice.Primary}" is not a member of the federation`
+  }
+  const token = tx.aclTokens.get(notice.Promotion.AccessorID)
+  if (token === undefined) return 'the token that signed the promotion is not replicated there'
+  if (token.Local || isExpired(token, wallMs)) return 'the token that signed the promotion is local or has expired'
+  if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
+    return 'the signature of the promotion is invalid'
+  }
+  // The permissions in the primary count, because a secondary may write policies that apply to itself.
+  const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, trust?.Primary ?? '')
+  const allows = new AuthorizerCache(acl).of(policies)
+  const isOperator = allows.aclWrite() && allows.operatorWrite()
+  return isOperator ? undefined : 'the token that signed the promotion lacks acl:write or operator:write in the primary'
+}

@@ -1,0 +1,165 @@
+/**
+ * `Federation.Promote`: signs a promotion with the operator's token, and sees it through.
+ *
+ * The server that receives the request does the work, because only that server has the token's secret. The candidate
+ * gets the signature last, when nothing can refuse the promotion any more, so a refusal leaves nothing to replay.
+ */
+import { messageOf } from '#base'
+import { activeMember, activeMembers } from '#ca'
+import {
+  type FederationMember,
+  type FederationTrust,
+  PromoteReply,
+  PromoteRequest,
+  Promotion,
+  type PromotionNotice,
+  type ReplicaState,
+  type ReplicaStateRequest,
+  type RotationWait,
+} from '#codec'
+import type { CallContext, CallOperation } from '#endpoints'
+import type { TrustCore } from '../trust-core.ts'
+import { callDatacenter, reasonOf } from './calls.ts'
+import { promotionError } from './errors.ts'
+import type { PromotionExchange } from './exchange.ts'
+import { type Handover, requireSupportedMembers } from './handover.ts'
+import { missingAuthorization, noticeOf, signNotice } from './notice.ts'
+import { lagBehind } from './replica-state.ts'
+
+/** Longer than a handover can take. */
+const HANDOVER_TIMEOUT_MS = 25_000
+
+export interface PromoteParts {
+  readonly core: TrustCore
+  readonly exchange: PromotionExchange
+  readonly handover: Handover
+  readonly replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
+}
+
+export function promoteOperation(parts: PromoteParts): CallOperation<PromoteRequest, PromoteReply> {
+  return {
+    name: 'Federation.Promote',
+    access: 'write',
+    args: PromoteRequest,
+    reply: PromoteReply,
+    scope: 'here',
+    hasExternalEffects: true,
+    authorize(_, permissions) {
+      permissions.need(permissions.allows.aclWrite(), 'acl:write')
+      permissions.need(permissions.allows.operatorWrite(), 'operator:write')
+    },
+    run: (context, args) => promote(parts, context, args),
+  }
+}
+
+async function promote(parts: PromoteParts, context: CallContext, args: PromoteRequest): Promise<PromoteReply> {
+  const { core } = parts
+  const trust = core.requireRecord()
+  const candidate = reasonOf(args.Candidate || core.datacenter)
+  const invalid = (reason: string) => promotionError('PROMOTION_INVALID', { candidate, reason })
+  const member = activeMember(trust, candidate)
+  if (member === undefined) throw invalid('it is not a member of the federation')
+  if (args.Force && !args.PrimaryLost) throw invalid('-force applies only with -primary-lost')
+  if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
+  if (member.Datacenter === trust.Primary) return announce(parts, noticeOf(trust), '')
+  const notice = signedNotice(context, trust, member, args)
+  if (args.PrimaryLost) await requireReplaceable(parts, trust, member.Datacenter, args.Force)
+  else await handOver(parts, notice)
+  return announce(parts, notice, trust.Primary)
+}
+
+/** @throws PROMOTION_UNAUTHORIZED */
+function signedNotice(
+  { state, acl, clock, permissions }: CallContext,
+  { Primary: From, Epoch }: FederationTrust,
+  { Datacenter: candidate, ID: MemberID }: FederationMember,
+  { PrimaryLost, Token }: PromoteRequest,
+): PromotionNotice {
+  const wallMs = clock.wallMs()
+  const AccessorID = acl.enabled ? permissions.accessor : ''
+  const promotion = Promotion.of({ From, At: new Date(wallMs).toISOString(), AccessorID, MemberID, PrimaryLost })
+  const unsigned = { Primary: candidate, Epoch: Epoch + 1, Promotion: promotion }
+  if (!acl.enabled) return unsigned
+  return state.read((tx) => {
+    const notice = signNotice(tx, unsigned, Token)
+    // A secondary that does not replicate tokens leaves the check to the others.
+    const reason = tx.aclTokens.get(AccessorID) && missingAuthorization(tx, notice, { acl, wallMs })
+    if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
+    return notice
+  }).value
+}
+
+async function handOver({ core, handover }: PromoteParts, Notice: PromotionNotice): Promise<void> {
+  const { Primary: candidate, Promotion: promotion } = Notice
+  try {
+    await callDatacenter(core, promotion.From, handover.operation, { Notice }, HANDOVER_TIMEOUT_MS)
+  } catch (error) {
+    if (promotionError.is(error)) throw error
+    const [, reason] = /Cannot promote "[^"]*": (.*)/s.exec(messageOf(error)) ?? []
+    if (reason !== undefined) throw promotionError('PROMOTION_REFUSED', { candidate, reason: reasonOf(reason) }, error)
+    const facts = { candidate, datacenter: promotion.From, reason: reasonOf(error) }
+    throw promotionError('PROMOTION_UNREACHABLE', facts, error)
+  }
+}
+
+/** Checks that the primary is lost, and that the candidate has everything that any reachable secondary has. */
+async function requireReplaceable(parts: PromoteParts, trust: FederationTrust, candidate: string, force: boolean) {
+  const { core, replicaState } = parts
+  const { Primary: primary } = trust
+  const responds = (witness: string) => promotionError('PROMOTION_PRIMARY_RESPONDS', { candidate, primary, witness })
+  if (core.isPrimary) throw responds(primary)
+  const isUnseen = (name: string) => core.dependencies.router.servers(name).length === 0
+  requireSupportedMembers(core, candidate, (name) => name === primary || (force && isUnseen(name)))
+  const ask = (name: string) => callDatacenter(core, name, replicaState, { CatchUp: false })
+  const names = activeMembers(trust).map(({ Datacenter }) => Datacenter)
+  const others = names.filter((name) => name !== primary && name !== candidate)
+  const [own, ...replicas] = await Promise.all([
+    ask(candidate).catch((error: unknown) => {
+      throw promotionError('PROMOTION_UNREACHABLE', { candidate, datacenter: candidate, reason: reasonOf(error) })
+    }),
+    ...others.map((name) => ask(name).catch(() => undefined)),
+  ])
+  const moved = (name: string, { Primary }: ReplicaState) =>
+    promotionError('PROMOTION_CONFLICT', { candidate, reason: `"${name}" already follows "${reasonOf(Primary)}"` })
+  if (own.Primary !== primary) throw moved(candidate, own)
+  if (own.PrimaryResponds) throw responds(candidate)
+  if (own.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
+  // A hostile secondary can report anything, so the operator must be able to overrule it.
+  if (force) return
+  if (own.Lag !== '') throw promotionError('PROMOTION_LAGS', { candidate, reason: reasonOf(own.Lag) })
+  for (const [at, name] of others.entries()) {
+    const replica = replicas[at]
+    if (replica === undefined || replica.Epoch < own.Epoch) continue
+    if (replica.Primary !== primary) throw moved(name, replica)
+    if (replica.PrimaryResponds) throw responds(name)
+    const reason = lagBehind(own, replica, name)
+    if (reason !== undefined) throw promotionError('PROMOTION_LAGS', { candidate, reason })
+  }
+}
+
+/** Tells the new primary, and then all other members. The leaders keep telling those that cannot be reached now. */
+async function announce(parts: PromoteParts, notice: PromotionNotice | null, From: string): Promise<PromoteReply> {
+  const { core, exchange } = parts
+  const trust = core.requireRecord()
+  const { Primary, Epoch } = notice ?? trust
+  /** @returns why the datacenter follows another primary @throws if it does not respond */
+  const tell = async (datacenter: string): Promise<string | undefined> => {
+    const { Notice, Refusal } = await exchange.with(datacenter, notice)
+    if (Refusal !== '') return reasonOf(Refusal)
+    return (Notice?.Primary ?? Primary) === Primary ? undefined : `it follows "${reasonOf(Notice?.Primary)}"`
+  }
+  const reason = await tell(Primary).catch((error: unknown) => {
+    throw promotionError('PROMOTION_UNREACHABLE', { candidate: Primary, datacenter: Primary, reason: reasonOf(error) })
+  })
+  if (reason !== undefined) throw promotionError('PROMOTION_CONFLICT', { candidate: Primary, reason })
+  const others = activeMembers(trust).filter(({ Datacenter }) => Datacenter !== Primary)
+  const outcomes = await Promise.all(
+    others.map(async ({ Datacenter }): Promise<RotationWait> => {
+      if (Datacenter === From && notice?.Promotion.PrimaryLost) return { Datacenter, Reason: 'it is lost' }
+      const Reason = await tell(Datacenter).catch((error: unknown) => `it did not respond: ${reasonOf(error)}`)
+      return { Datacenter, Reason: Reason ?? '' }
+    }),
+  )
+  const Following = outcomes.flatMap(({ Datacenter, Reason }) => (Reason === '' ? [Datacenter] : []))
+  return PromoteReply.of({ Primary, Epoch, From, Following, Pending: outcomes.filter(({ Reason }) => Reason !== '') })
+}

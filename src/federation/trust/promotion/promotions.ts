@@ -1,0 +1,82 @@
+/**
+ * Registers the operations and leader tasks of `hanse federation promote`, and keeps a primary ready to be replaced.
+ */
+import { credentialHash } from '#base'
+import { activeMember, activeMembers, withMember } from '#ca'
+import { MEMBER_CREDENTIAL } from '#endpoints'
+import type { ReadTx } from '#state'
+import type { Reachability } from '../../gateways/reachability.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { STANDBY_CREDENTIAL } from './adoption.ts'
+import { PromotionExchange } from './exchange.ts'
+import { Handover } from './handover.ts'
+import { promoteOperation } from './promote.ts'
+import { type ReplicaSources, replicaStateOperation } from './replica-state.ts'
+
+const CREDENTIAL_BYTES = 32
+/** The prefixes of the trust secrets that only a primary may hold: the keys of server CAs, and pending invitations. */
+const PRIMARY_SECRETS = ['server-ca/', 'invitation/']
+
+export function addPromotion(core: TrustCore, sources: ReplicaSources & { readonly reachability: Reachability }): void {
+  const replicaState = replicaStateOperation(core, sources)
+  const exchange = new PromotionExchange(core, sources.reachability)
+  const handover = new Handover(core, replicaState)
+  const promote = promoteOperation({ core, exchange, handover, replicaState })
+  core.addOperations(promote, handover.operation, exchange.operation, replicaState)
+  core.addTask('leader', (signal) => exchange.lead(signal))
+  core.addReconciler('primary', 'prepare the credential for a promotion', () => prepareStandbyCredential(core))
+  core.addReconciler('primary', 'record the return of the previous primary', () => recordReturns(core))
+  core.addReconciler('secondary', 'delete the records of a former primary', () => dropPrimaryRecords(core))
+}
+
+/**
+ * Gives a primary the credential that it needs as a secondary. A lost primary cannot be given one when it is replaced,
+ * and its certificate alone must not get it one later.
+ */
+async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore): Promise<void> {
+  const { state, random } = dependencies
+  const isMissing = (tx: ReadTx) => {
+    const trust = tx.federationTrust()
+    const own = activeMember(trust, datacenter)
+    if (trust?.Primary !== datacenter || own === undefined || activeMembers(trust).length < 2) return false
+    const isKnown = (name: string, hashes: readonly string[] | null) => {
+      const secret = tx.trustSecrets.get(name)
+      return secret !== undefined && hashes?.includes(credentialHash(secret))
+    }
+    return (
+      !isKnown(MEMBER_CREDENTIAL, own.CredentialHashes) && !isKnown(STANDBY_CREDENTIAL, [own.StandbyCredentialHash])
+    )
+  }
+  if (!state.read(isMissing).value) return
+  const credential = random.bytes(CREDENTIAL_BYTES).toString('base64url')
+  const StandbyCredentialHash = credentialHash(credential)
+  await state.write((tx) => {
+    if (!isMissing(tx)) return
+    tx.putTrustSecret(STANDBY_CREDENTIAL, credential)
+    tx.updateFederationTrust((trust) => withMember(trust, datacenter, (own) => ({ ...own, StandbyCredentialHash })))
+  })
+}
+
+/** A lost primary is back once it has reported as a secondary. */
+async function recordReturns(core: TrustCore): Promise<void> {
+  for (const { Datacenter, Lost } of activeMembers(core.record())) {
+    if (!Lost || core.reportOf(Datacenter) === undefined) continue
+    await core.update((trust) => withMember(trust, Datacenter, (member) => ({ ...member, Lost: false })))
+  }
+}
+
+/** Deletes one record per transaction, because there may be more than a transaction holds. */
+async function dropPrimaryRecords({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
+  const isDemoted = (tx: ReadTx) => {
+    const trust = tx.federationTrust()
+    return trust !== undefined && trust.Promotion !== null && trust.Primary !== datacenter
+  }
+  if (!state.read(isDemoted).value) return
+  for (const { Name } of state.read((tx) => PRIMARY_SECRETS.flatMap((name) => tx.trustSecrets.withPrefix(name)))
+    .value) {
+    await state.write((tx) => isDemoted(tx) && tx.deleteTrustSecret(Name))
+  }
+  for (const { Datacenter } of state.read((tx) => tx.memberReports.all()).value) {
+    await state.write((tx) => isDemoted(tx) && tx.deleteMemberReport(Datacenter))
+  }
+}

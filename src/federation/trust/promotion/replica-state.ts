@@ -1,0 +1,119 @@
+/**
+ * Describes how complete a secondary's replica is, and compares the replicas of two secondaries.
+ */
+import { createHash } from 'node:crypto'
+import { compareTrustVersions } from '#ca'
+import { configEntryName, type ReplicaProgress, ReplicaState, ReplicaStateRequest } from '#codec'
+import { ANY_DATACENTER, type CallOperation, wasReplicated } from '#endpoints'
+import type { ReadTx } from '#state'
+import type { Reachability } from '../../gateways/reachability.ts'
+import type { ReplicationStatus } from '../../replication/replication.ts'
+import type { Replicators } from '../../replication/replicators.ts'
+import type { TrustCore } from '../trust-core.ts'
+import { responds } from './calls.ts'
+
+/** Replication may notice the loss of the primary this much earlier than the last response to another call arrives. */
+const SAME_OUTAGE_MS = 3_000
+
+export interface ReplicaSources {
+  readonly replicators: Pick<Replicators, 'status' | 'replicateNow' | 'wake'>
+  readonly reachability: Pick<Reachability, 'path'>
+}
+
+const hashed = (id: string, hash: Uint8Array | null) => `${id} ${Buffer.from(hash ?? []).toString('hex')}`
+
+/**
+ * One line for each record of a type. Federation states are not compared, because each datacenter publishes its own
+ * state to the new primary.
+ */
+const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
+  'config-entries': (tx) =>
+    tx.configEntries
+      .all()
+      .filter(({ Kind }) => Kind !== 'exported-services')
+      .map((entry) => `${entry.Kind} ${configEntryName(entry)} ${entry.Hash}`),
+  'acl-policies': (tx) => tx.aclPolicies.all().map(({ ID, Hash }) => hashed(ID, Hash)),
+  'acl-roles': (tx) => tx.aclRoles.all().map(({ ID, Hash }) => hashed(ID, Hash)),
+  'acl-tokens': (tx) =>
+    tx.aclTokens.all().flatMap(({ AccessorID, Hash, Local }) => (Local ? [] : hashed(AccessorID, Hash))),
+}
+
+function progressOf(tx: ReadTx, types: Readonly<Record<string, ReplicationStatus>>): Record<string, ReplicaProgress> {
+  const entries = Object.entries(types).flatMap(([type, { index }]) => {
+    const lines = CONTENTS[type]?.(tx).toSorted()
+    return lines ? [[type, { Index: index, Digest: createHash('sha256').update(lines.join('\n')).digest('hex') }]] : []
+  })
+  return Object.fromEntries(entries)
+}
+
+/** Returns what this secondary knows to be missing from its replica, or '' if it knows of nothing. */
+function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources): string {
+  const { state, clock } = core.dependencies
+  const followed = state.read((tx) => tx.followedPrimary()).value
+  if (followed === undefined || !wasReplicated(followed)) return 'it has never replicated from the primary'
+  const types = Object.entries(replicators.status)
+  if (types.length === 0) return 'its leader has not started to replicate'
+  const respondedMs = reachability.path(core.primary)?.lastSuccessMs ?? Number.NEGATIVE_INFINITY
+  const respondedWallMs = clock.wallMs() - (clock.nowMs() - respondedMs)
+  for (const [type, { unreadable, failingSinceWallMs: since, lastError }] of types) {
+    if (unreadable.length > 0) return `it cannot replicate some ${type}: ${unreadable.join('; ')}`
+    if (since !== undefined && since + SAME_OUTAGE_MS < respondedWallMs) {
+      const time = new Date(since).toISOString()
+      return `the replication of ${type} has been failing since ${time}, when the primary still responded: ${lastError}`
+    }
+  }
+  return ''
+}
+
+/** Replicates everything that the primary has now. @returns why that failed, or '' */
+async function catchUp({ replicators }: ReplicaSources): Promise<string> {
+  replicators.wake()
+  const types = Object.keys(replicators.status)
+  const worked = await Promise.all(types.map((type) => replicators.replicateNow(type)))
+  const failed = types.find((_, at) => !worked[at])
+  return failed === undefined ? '' : `the replication of ${failed} is failing: ${replicators.status[failed]?.lastError}`
+}
+
+/** Declares the RPC with which a secondary's leader describes its replica. */
+export function replicaStateOperation(
+  core: TrustCore,
+  sources: ReplicaSources,
+): CallOperation<ReplicaStateRequest, ReplicaState> {
+  return {
+    name: 'Federation.ReplicaState',
+    access: 'call',
+    args: ReplicaStateRequest,
+    reply: ReplicaState,
+    scope: 'here',
+    onLeader: true,
+    callers: ({ CatchUp }, { primaryDatacenter }) => (CatchUp ? primaryDatacenter : ANY_DATACENTER),
+    publicReason: 'it tells servers only the progress of replication, and no token can be resolved without the primary',
+    async run({ state, acl }, { CatchUp }) {
+      const failure = CatchUp ? await catchUp(sources) : ''
+      const PrimaryResponds = CatchUp || core.isPrimary || (await responds(core, core.primary))
+      const { Epoch, Version } = core.requireRecord()
+      return ReplicaState.of({
+        ...{ Primary: core.primary, PrimaryResponds, Epoch, Version },
+        LacksTokens: acl.enabled && !acl.replicatesTokens,
+        Lag: failure || knownLag(core, sources),
+        Types: state.read((tx) => progressOf(tx, sources.replicators.status)).value,
+      })
+    },
+  }
+}
+
+/**
+ * Returns what a candidate may lack of another secondary's replica, or undefined if it lacks nothing. Indexes order
+ * two different replicas. A leader that has taken over since the primary was lost knows no index, so it cannot show
+ * that its replica is the newer one.
+ */
+export function lagBehind(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
+  if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of members`
+  for (const [type, ours] of Object.entries(candidate.Types ?? {})) {
+    const theirs = other.Types?.[type]
+    if (theirs === undefined || theirs.Digest === ours.Digest) continue
+    if (theirs.Index === 0 || ours.Index === 0) return `"${name}" has different ${type}, which may be newer`
+    if (theirs.Index > ours.Index) return `"${name}" has ${type} up to index ${theirs.Index}, and it has ${ours.Index}`
+  }
+  return undefined
+}
