@@ -466,6 +466,7 @@ export class Endpoints {
     { signal, remoteAddress, internal: own = false }: CallOptions,
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
+    this.#members.rejectEmbeddedSecrets(args, datacenter)
     const credential = this.#delegatingCredential(operation, args, datacenter)
     if (credential !== undefined) {
       operation.authorize?.(args, await this.latestPermissionsOf(tokenOf(args), remoteAddress), this.#facts)

@@ -2,7 +2,7 @@
  * Applies the trust record to RPC calls between datacenters: what a member may call, what its credential grants, and
  * which secrets it may receive.
  */
-import { ANONYMOUS_SECRET, aclError, assertionExpiry, assertToken, parseAssertion } from '#acl'
+import { ANONYMOUS_SECRET, aclError, assertionExpiry, assertToken, HIDDEN_SECRET, parseAssertion } from '#acl'
 import { type Clock, credentialHash, foldCase } from '#base'
 import { activeMember } from '#ca'
 import type { State } from '#state'
@@ -12,6 +12,14 @@ import { MEMBER_CREDENTIAL } from './member-secrets.ts'
 
 /** Maximum cached assertions. Signing takes too long to repeat for every forwarded call. */
 const MAX_CACHED_ASSERTIONS = 4096
+
+/** The arguments of all operations that contain a token, other than the one that authorizes the request. */
+interface EmbeddedSecrets {
+  readonly Query?: { readonly Token?: string } | null
+  readonly ACLToken?: { readonly SecretID: string; readonly Local: boolean }
+  readonly PrimaryToken?: string
+  readonly BootstrapSecret?: string
+}
 
 export interface MemberAccessOptions {
   readonly state: Pick<State, 'read'>
@@ -85,6 +93,14 @@ export class MemberAccess {
   /** Calls back once when the trust record changes. @returns a function that cancels the subscription */
   onChange(callback: () => void): () => void {
     return this.#options.state.read((tx) => tx.federationTrust()).watch.onFire(callback)
+  }
+
+  /** Rejects a request for an invited member that has a secret outside its `Token`. @throws PERMISSION_REFUSED */
+  rejectEmbeddedSecrets({ Query, ACLToken, PrimaryToken, BootstrapSecret }: EmbeddedSecrets, datacenter: string): void {
+    const secrets = [Query?.Token, ACLToken?.Local ? '' : ACLToken?.SecretID, PrimaryToken, BootstrapSecret]
+    if (secrets.every((secret) => !secret || secret === HIDDEN_SECRET) || !this.isRestricted(datacenter)) return
+    const reason = `the request's body has a token, and "${datacenter}" must not learn global tokens, because it joined by invitation: if the token is local to "${datacenter}", send the request to a server of "${datacenter}"`
+    throw aclError('PERMISSION_REFUSED', { reason })
   }
 
   /** Returns what to send to a datacenter for a token: an assertion for an invited member, else the token itself. */

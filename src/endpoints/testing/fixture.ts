@@ -119,6 +119,7 @@ export async function federation(names: readonly string[], options: FederationOp
         return await target.endpoints.handle(request.method, request.body, {
           ...request,
           remote: name,
+          callerDatacenter: name,
           isServerOf: (datacenter) => datacenter === undefined || datacenter === name,
         })
       } catch (error) {
@@ -129,7 +130,7 @@ export async function federation(names: readonly string[], options: FederationOp
       const target = members.get(datacenter)
       if (target === undefined) throw netError('NO_PATH_TO_DATACENTER', { datacenter })
       const [ours, theirs] = duplexPair()
-      void serveSnapshot(target.endpoints.snapshots, theirs, log)
+      void serveSnapshot(target.endpoints.snapshots, theirs, log, { callerDatacenter: name })
       return ours
     }
     const router: Router = {

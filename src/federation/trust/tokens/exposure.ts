@@ -19,7 +19,7 @@ const IN_PRIMARY = ' in the primary'
 /** Maximum tokens deleted in one transaction. Each uses up to two of the store keys that a transaction may write. */
 export const TOKENS_PER_COMMIT = 256
 
-function isPrivilegedPolicy({ Rules }: ACLPolicy): boolean {
+export function isPrivilegedPolicy({ Rules }: ACLPolicy): boolean {
   try {
     const { scalars } = parseRules(Rules)
     return (['acl', 'operator', 'keyring'] as const).some((resource) => scalars.get(resource) === 'write')

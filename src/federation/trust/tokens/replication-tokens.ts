@@ -10,7 +10,7 @@ import { activeMembers } from '#ca'
 import { ACLPolicy, ACLToken, type FederationMember, type FederationTrust } from '#codec'
 import { REPLICATION_TOKEN } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
-import { isManagementToken, privilegeTest } from './exposure.ts'
+import { isManagementToken, isPrivilegedPolicy, privilegeTest } from './exposure.ts'
 
 /** The trust secrets `<ISSUED><rotation ID>/<datacenter>` and `<UNDELIVERED><datacenter>` hold accessor IDs. */
 const ISSUED = 'issued-replication-token/'
@@ -18,7 +18,9 @@ const UNDELIVERED = 'undelivered-replication-token/'
 /** Stands for the federation secret in place of a datacenter's name. */
 const SHARED = '*'
 
-/** The policy of the replication token that the Kubernetes controller and the manual create. */
+/** The name of the replication token's policy in the manual. */
+const MANUAL_POLICY_NAME = 'replication'
+/** The replication token's policy on Kubernetes. */
 const POLICY_NAME = 'acl-replication-token'
 const POLICY_RULES = `acl = "write"
 operator = "write"
@@ -51,13 +53,14 @@ const valuesOf = (tx: ReadTx, prefix: string) =>
 
 /** Returns the replication tokens that the rotation with this ID has not issued. */
 export function olderTokens(tx: ReadTx, id: string): readonly ACLToken[] {
-  const policy = tx.aclPolicies.byName(POLICY_NAME)
+  const policies = [POLICY_NAME, MANUAL_POLICY_NAME].flatMap((name) => tx.aclPolicies.byName(name) ?? [])
+  const linked = policies.filter(isPrivilegedPolicy).flatMap(({ ID }) => tx.aclTokens.ofPolicy(ID))
   const current = new Set(valuesOf(tx, `${ISSUED}${id}/`))
   return tokensOf(tx, [
     ...(tx.federationTrust()?.Members ?? []).flatMap(({ ReplicationAccessors }) => ReplicationAccessors ?? []),
     ...valuesOf(tx, ISSUED),
     // The token of a federation secret that no datacenter has used yet is known only by its policy.
-    ...(policy ? tx.aclTokens.ofPolicy(policy.ID) : []).map(({ AccessorID }) => AccessorID),
+    ...linked.map(({ AccessorID }) => AccessorID),
   ]).filter(({ AccessorID }) => !current.has(AccessorID))
 }
 
