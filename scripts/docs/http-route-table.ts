@@ -301,6 +301,18 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Makes `Candidate` the primary (`hanse federation promote`). `PrimaryLost` and `Force` correspond to the flags.',
       'acl:write and operator:write, on a global token',
     ],
+    'GET /v1/federation/exposed': [
+      "Lists a datacenter's tokens and auth methods from before a compromise (`hanse federation exposed`).",
+      'acl:read',
+    ],
+    'PUT /v1/federation/exposed': [
+      'Applies `DeleteTokens`, `DeleteAuthMethods` and `Keep` to that list, and returns what is left of it.',
+      'acl:write',
+    ],
+    'GET /v1/federation/replication-token': [
+      "Returns the `SecretID` from the last rotation: a secondary's own replication token, or in the primary that of the federation secret. It is empty if there is none.",
+      'acl:write',
+    ],
     'GET /v1/federation/rotation': [
       'Returns the rotation in progress, or the last one. With `?target=` and optionally `&compromised`, also returns the plan for that target.',
       'operator:read; also acl:read with `compromised`',

@@ -189,6 +189,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Ends the access of a compromised or lost datacenter to the federation',
     load: () => import('./federation/evict.ts'),
   },
+  'federation exposed': {
+    summary: 'Lists, deletes or keeps the tokens and auth methods from before a compromise',
+    load: () => import('./federation/exposed.ts'),
+  },
   'federation follow-primary': {
     summary:
       'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',

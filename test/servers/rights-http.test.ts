@@ -341,6 +341,9 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /not federated/,
     status: 400,
   },
+  'GET /v1/federation/exposed': { needs: [acl('read')], shows: /AuthMethods/ },
+  'PUT /v1/federation/exposed': { needs: [acl('write')], body: { Keep: true }, shows: /AuthMethods/ },
+  'GET /v1/federation/replication-token': { needs: [acl('write')], shows: /SecretID/ },
   'GET /v1/federation/rotation': { needs: [operator('read')], shows: /not federated/, status: 400 },
   'PUT /v1/federation/rotation': {
     needs: [acl('write'), operator('write')],

@@ -199,6 +199,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Federation.Handover': { open: "a promotion carries the signature of the operator's token" },
   'Federation.Promote': { needs: [acl('write'), operator('write')], shows: FAILED },
   'Federation.ReplicaState': { open: 'it tells servers only the progress of replication' },
+  'Federation.DecideExposed': { needs: [acl('write')], shows: DONE },
+  'Federation.Exposed': { needs: [acl('read')], shows: DONE },
+  'Federation.ReplicationToken': { needs: [acl('write')], shows: DONE },
+  'Federation.SetReplicationToken': {
+    open: "only the primary's servers may call it, and the primary checks the token",
+  },
   'Federation.Report': { open: 'a member authenticates with its certificate and credential' },
   'Federation.ReportChanged': { open: 'it only triggers a report that would be gathered a moment later anyway' },
   'Federation.Rotate': { needs: [acl('write'), operator('write')], args: { Target: 'gossip' }, shows: FAILED },
