@@ -6,9 +6,9 @@ import type { RotationPlan, RotationWait } from '#codec'
 import { columns } from '../columns.ts'
 
 const STEP_DESCRIPTIONS: Readonly<Record<string, string>> = {
-  'tokens:distribute': 'create the new management token',
-  'tokens:activate': 'revoke the exposed tokens',
-  'tokens:retire': 'wait until every datacenter rejects them',
+  'tokens:distribute': 'replace the privileged tokens, including the replication tokens',
+  'tokens:activate': 'revoke the exposed tokens in every datacenter',
+  'tokens:retire': 'update the tokens in Kubernetes Secrets',
   'replication:distribute': 'issue new replication tokens and member credentials',
   'replication:activate': 'replicate with the new credentials',
   'replication:retire': 'revoke the old credentials',

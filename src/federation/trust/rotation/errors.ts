@@ -19,6 +19,12 @@ export const rotationError = errorTable({
     message: () => 'Cannot start the rotation: the members or their mesh gateways have changed since the plan was made',
     hint: () => 'run the command again, and check the new plan',
   },
+  ROTATION_THROUGH_MEMBER: {
+    status: 403,
+    message: () =>
+      'Cannot replace the management token through an invited datacenter, which must not learn the new one',
+    hint: () => 'point -http-addr at a server in the primary',
+  },
   ROTATION_SECRET_INVALID: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot start the rotation: ManagementSecretID ${reason}`,

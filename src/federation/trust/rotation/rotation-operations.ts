@@ -4,13 +4,13 @@
 import { isUuid } from '#acl'
 import { uuid } from '#base'
 import { rotationIdOf } from '#client'
-import { RotateRequest, RotationStatus, RotationStatusRequest } from '#codec'
+import { RotateRequest, type RotationPlan, RotationStatus, RotationStatusRequest } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import type { WriteTx } from '#state'
 import type { TrustCore } from '../trust-core.ts'
 import { rotationError } from './errors.ts'
 import type { RotationDriver } from './rotation-driver.ts'
-import { changeFor, type PlanInputs, planRotation, remainingAfter } from './rotation-plan.ts'
+import { changeFor, type PlanInputs, planRotation, type RotationChoice, remainingAfter } from './rotation-plan.ts'
 import { withRotation } from './rotation-record.ts'
 
 export function rotationOperations(
@@ -49,7 +49,7 @@ export function rotationOperations(
         if (args.Target === '') return statusOf(inputs)
         // The plan names tokens.
         if (args.Compromised) context.permissions.need(context.permissions.allows.aclRead(), 'acl:read')
-        return { ...statusOf(inputs), Plan: planRotation(args, inputs) }
+        return { ...statusOf(inputs), Plan: planFor(context, args, inputs) }
       },
     },
     rotate: {
@@ -66,7 +66,7 @@ export function rotationOperations(
         const { ManagementSecretID: secret } = args
         const id = secret === '' ? uuid(context.random) : rotationIdOf(secret)
         if (inputs.trust.Rotation?.ID === id) return statusOf(inputs)
-        checkRequest(args, inputs)
+        checkRequest(args, planFor(context, args, inputs))
         await context.state.write((tx) => record(tx, args, { id, driver, context }))
         return statusOf(inputsOf(context))
       },
@@ -74,9 +74,15 @@ export function rotationOperations(
   }
 }
 
-/** @throws ROTATION_TARGET_UNKNOWN, ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID */
-function checkRequest(args: RotateRequest, inputs: PlanInputs): void {
-  const plan = planRotation(args, inputs)
+/** @throws ROTATION_TARGET_UNKNOWN, ROTATION_THROUGH_MEMBER */
+function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: PlanInputs): RotationPlan {
+  const plan = planRotation(choice, inputs)
+  if (plan.ReplacesManagementToken && permissions.withholdsSecrets) throw rotationError('ROTATION_THROUGH_MEMBER', {})
+  return plan
+}
+
+/** @throws ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID */
+function checkRequest(args: RotateRequest, plan: RotationPlan): void {
   if (plan.PreventedBy?.length) {
     const obstacles = plan.PreventedBy.map(
       ({ Target, Datacenter, Reason }) => `datacenter "${Datacenter}" prevents ${Target}: ${Reason}`,
