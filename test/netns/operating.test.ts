@@ -308,16 +308,8 @@ test('a healthy federation reports no problems', async () => {
   assert.match(await dc1.run(answer), /^(?:200|403)$/)
 })
 
-test('recovery from a leaked token and gossip key', async () => {
-  open('emergencies.md')
-  await dc1.run("hanse acl token create -service-identity web | sed -n 's/^SecretID: *//p' > leaked.token")
-  await bring('leaked.token')
-  await until(dc2, 'hanse acl token read -self -token-file leaked.token')
-  await follow(dc1, 'ID=')
-  await eventually('the other datacenter rejects the token too', async () =>
-    assert.notEqual((await dc2.try('hanse acl token read -self -token-file leaked.token')).status, 0),
-  )
-
+test('gossip is restricted to the networks of the servers', async () => {
+  open('keys-and-certificates.md')
   const members = page.next('hcl', 'serf_lan_allowed_cidrs')
   await dc1.write('/etc/hanse/members.hcl', members)
   await dc2.write('/etc/hanse/members.hcl', members.replace('10.1.0.0', '10.2.0.0'))
@@ -348,12 +340,32 @@ test("the servers' CA is replaced in all datacenters", async () => {
   assert.equal(await dc2.run('grep -c BEGIN /etc/hanse/consul-agent-ca.pem'), '1\n')
 })
 
-test('recovery from a stolen service key and snapshot', async () => {
-  await follow(dc1, 'hanse intention create -deny -replace')
+test('the mesh root is replaced by a change of its key size', async () => {
   await save(dc1, 'new-root.json', 'json', '{ "Provider"')
   await follow(dc1, 'hanse connect ca set-config')
   const roots = 'curl -sS http://127.0.0.1:8500/v1/connect/ca/roots'
   for (const machine of [dc1, dc2]) await until(machine, roots, /"RootCert".*"RootCert"/)
+})
+
+test('recovery from a stolen federation secret, a leaked token and a stolen service key', async () => {
+  open('emergencies.md')
+  await dc1.run("hanse acl token create -service-identity web | sed -n 's/^SecretID: *//p' > leaked.token")
+  await bring('leaked.token')
+  const printed = await follow(dc1, 'hanse federation rotate all -compromised')
+  assert.match(printed, /The rotation is complete.*global token/s)
+  await bring('new-management.token')
+  for (const machine of [dc1, dc2]) {
+    assert.notEqual((await machine.try('hanse acl token list')).status, 0)
+    await machine.run('export CONSUL_HTTP_TOKEN_FILE=$PWD/new-management.token')
+  }
+  for (const machine of [dc1, dc2]) await until(machine, 'hanse catalog services -datacenter dc2')
+
+  await until(dc2, 'hanse acl token read -self -token-file leaked.token')
+  await follow(dc1, 'ID=')
+  await eventually('the other datacenter rejects the token too', async () =>
+    assert.notEqual((await dc2.try('hanse acl token read -self -token-file leaked.token')).status, 0),
+  )
+  await follow(dc1, 'hanse intention create -deny -replace')
 })
 
 test('every code block of every page was run', () => {
