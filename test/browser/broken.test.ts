@@ -73,6 +73,35 @@ test("a secondary shows the failure of the primary's mesh gateway, a suggested f
   assert.deepEqual(browser.errors, [])
 })
 
+test('the members are listed, and a rotation names the datacenter that it waits for', async () => {
+  await dc1.gateway?.stop('SIGKILL')
+  await dc1.client.expect('PUT', '/v1/federation/rotation', { body: { Target: 'gossip' } })
+  const primary = await TestBrowser.start(`${dc1.host}:${dc1.ports.http}`)
+  try {
+    for (const isDark of [false, true]) {
+      const page = await primary.open('/ui/', { isDark })
+      const members = page.getByRole('region', { name: 'Members' })
+      await members.getByRole('row', { name: /^dc1 .*as the first primary.*expires/ }).waitFor()
+      await members.getByRole('row', { name: /^dc2 .*with the federation secret/ }).waitFor()
+      await page.getByRole('region', { name: 'Protections' }).getByText('Not in effect').first().waitFor()
+      const rotation = page.getByRole('region', { name: 'Rotation in progress' })
+      await rotation.getByRole('progressbar', { name: 'Step 1 of 3: gossip:distribute' }).waitFor()
+      await rotation.getByText('Waiting for dc2').waitFor()
+      await assertUsable(page, 'a rotation in progress')
+      await rotation.scrollIntoViewIfNeeded()
+      await picture(page, isDark ? 'rotation-dark' : 'rotation')
+      await members.scrollIntoViewIfNeeded()
+      await picture(page, isDark ? 'members-dark' : 'members')
+      if (!isDark) continue
+      dc1.startGateway(gateway1)
+      await rotation.waitFor({ state: 'detached', timeout: 60_000 })
+    }
+    assert.deepEqual(primary.errors, [])
+  } finally {
+    await primary.close()
+  }
+})
+
 test('a page reports that its server is down, keeps the stale data, and resumes when the server is back', async () => {
   const page = await browser.open('/ui/dc2/services')
   await shows(page, 'mesh-gateway')

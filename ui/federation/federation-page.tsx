@@ -11,12 +11,16 @@ import { Failures } from './failures.tsx'
 import { type DatacenterView, useDatacenterViews } from './federation.ts'
 import { Problems, problemsIn } from './federation-problems.tsx'
 import { Links } from './links.tsx'
+import { Members } from './members.tsx'
+import { useMembership } from './membership.ts'
+import { RotationProgress } from './rotation.tsx'
 import { Timeline } from './timeline.tsx'
 import { describeBrokenLinks } from './verdict.ts'
 
 /** Shows the federation as seen from each of its datacenters. */
 export function FederationPage({ datacenter }: { readonly datacenter: string }) {
   const views = useDatacenterViews()
+  const membership = useMembership()
   const own = views.find(({ from }) => from === facts.datacenter)?.live ?? {}
   return (
     <Page title="Federation" datacenter={datacenter}>
@@ -25,8 +29,10 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
           <>
             <Summary views={views} />
             <Failures datacenters={views.map(({ from }) => from)} />
+            <RotationProgress rotation={membership.value?.Rotation} />
             {views.length > 1 && <Links views={views} />}
             <Datacenters views={views} />
+            <Members live={membership} />
             <Timeline views={views} />
             <CertificateCalendar views={views} />
           </>

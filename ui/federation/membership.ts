@@ -1,0 +1,67 @@
+/**
+ * Hook for the federation's trust data: its members, the protections that are in effect, and the current rotation.
+ */
+import { facts } from '../server/facts.ts'
+import { type Live, useLiveQueries } from '../server/live.ts'
+import { withQuery } from '../server/request.ts'
+
+const MEMBERS = '/v1/federation/members'
+
+export interface DatacenterReason {
+  readonly Datacenter: string
+  readonly Reason: string
+}
+
+export interface Member {
+  readonly Datacenter: string
+  readonly ID: string
+  readonly Status: string
+  readonly JoinedBy: string
+  readonly JoinedAt: string
+  readonly EndedAt: string
+  readonly HeldSecret: boolean
+  readonly Issuers: readonly { readonly Subject: string; readonly NotAfter: string }[] | null
+  readonly Report: {
+    readonly State: string
+    readonly Reason: string
+    readonly CertificateNotAfter: string
+    readonly SigningSubject: string
+  }
+}
+
+export interface Protection {
+  readonly Name: string
+  readonly Description: string
+  readonly InEffect: boolean
+  readonly PreventedBy: readonly DatacenterReason[] | null
+}
+
+export interface Rotation {
+  readonly Targets: readonly string[] | null
+  readonly Compromised: boolean
+  readonly StartedAt: string
+  readonly FinishedAt: string
+  readonly Steps: readonly string[] | null
+  readonly Done: number
+  readonly WaitingFor: readonly DatacenterReason[] | null
+}
+
+export interface Membership {
+  readonly Primary: string
+  readonly Members: readonly Member[] | null
+  readonly Protections: readonly Protection[] | null
+  readonly Rotation: Rotation | null
+}
+
+/** Whether a time is set. The API sends the year 1 for a time that is not. */
+export const isTimeSet = (at: string): boolean => Date.parse(at) > 0
+
+/** Watches the members. Only the primary has their reports, so the local replica is used only until it responds. */
+export function useMembership(): Live<Membership> {
+  const [local = {}] = useLiveQueries<Membership>([MEMBERS], { polls: true })
+  const dc = local.value?.Primary ?? facts.datacenter
+  const [primary] = useLiveQueries<Membership>(dc === facts.datacenter ? [] : [withQuery(MEMBERS, { dc })], {
+    polls: true,
+  })
+  return primary?.value !== undefined && primary.error === undefined ? primary : local
+}

@@ -1,0 +1,35 @@
+/**
+ * A rotation in progress: its steps, and the datacenters that it is waiting for.
+ */
+import { HealthMark } from '../parts/health.tsx'
+import { RelativeTime } from '../parts/parts.tsx'
+import { isTimeSet, type Rotation } from './membership.ts'
+
+/** Shows nothing unless a rotation is in progress. */
+export function RotationProgress({ rotation }: { readonly rotation: Rotation | null | undefined }) {
+  if (!rotation || isTimeSet(rotation.FinishedAt)) return null
+  const { Targets, Compromised, StartedAt, Done, WaitingFor } = rotation
+  const steps = rotation.Steps ?? []
+  return (
+    <section aria-labelledby="rotation-heading">
+      <h2 id="rotation-heading">Rotation in progress</h2>
+      <div class="card rotation">
+        <p>
+          Replacing {Targets?.join(', ')}
+          {Compromised && ' after a compromise'}, started <RelativeTime at={StartedAt} />
+        </p>
+        <label>
+          Step {Done + 1} of {steps.length}: <code>{steps[Done]}</code>
+          <progress max={steps.length} value={Done} />
+        </label>
+        <ul>
+          {(WaitingFor ?? []).map(({ Datacenter, Reason }) => (
+            <li key={`${Datacenter} ${Reason}`}>
+              <HealthMark health="warning" words={`Waiting for ${Datacenter}: ${Reason}`} />
+            </li>
+          ))}
+        </ul>
+      </div>
+    </section>
+  )
+}
