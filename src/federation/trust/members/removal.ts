@@ -172,7 +172,7 @@ function remainingSteps(
   // A former primary has had every key and token.
   if (entries.some(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')) {
     steps.push(
-      `${name} has held the federation secret, with which it could get the keys of both CAs${acls ? ' and every global token' : ''}. Run: hanse federation rotate all -compromised`,
+      `${name} has held the federation secret, with which it could get the keys of both CAs${acls ? ' and every global token' : ''}. Unless you have done so since the eviction, run: hanse federation rotate all -compromised`,
     )
   }
   if (trust.IssuerBinding !== 'enforced') {

@@ -1,0 +1,65 @@
+/**
+ * Tests that an operation sees the datacenter of its real caller, and that no caller can claim another one.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { messageOf } from '#base'
+import { decode, EmptyReadRequest, encode, string } from '#codec'
+import { netError } from '#net'
+import { ANY_DATACENTER, callOperation } from './operation.ts'
+import type { ServersPort } from './ports.ts'
+import { createLeaderForwarder } from './routing.ts'
+import { federation } from './testing/fixture.ts'
+
+const whoCalls = callOperation({
+  name: 'Test.WhoCalls',
+  args: EmptyReadRequest,
+  reply: string,
+  scope: 'primary',
+  onLeader: true,
+  callers: () => ANY_DATACENTER,
+  publicReason: 'a test',
+  run: async ({ callerDatacenter }) => callerDatacenter ?? '',
+})
+const BODY = encode(EmptyReadRequest, EmptyReadRequest.of())
+
+const serverOf = (name: string) => ({
+  remote: name,
+  callerDatacenter: name,
+  isServerOf: (datacenter: string | undefined) => datacenter === undefined || datacenter === name,
+})
+
+async function datacenters(context: TestContext) {
+  const all = await federation(['dc1', 'dc2'], { operations: [whoCalls] })
+  context.after(() => all.close())
+  return all
+}
+
+/** Forwards a call of dc3 as a follower in dc1 does. */
+async function throughFollower(callLeader: ServersPort['callLeader']): Promise<string> {
+  const servers = { leading: false, callLeader } as ServersPort
+  const forward = createLeaderForwarder(whoCalls, servers, serverOf('dc3'), 'dc1') ?? assert.fail()
+  return decode(string, await forward(BODY))
+}
+
+test('the leader learns which datacenter has called its follower', async (context) => {
+  const { endpoints } = (await datacenters(context)).of('dc1')
+  assert.equal(await throughFollower((method, body) => endpoints.handle(method, body, serverOf('dc1'))), 'dc3')
+})
+
+test('a leader of an earlier release gets the plain call', async () => {
+  const reply = await throughFollower(async (method) => {
+    if (method === whoCalls.name) return encode(string, 'served')
+    throw netError('RPC_REMOTE', { text: `rpc: can't find method ${method}`, method, target: 'leader' })
+  })
+  assert.equal(reply, 'served')
+})
+
+test('a datacenter can neither name another caller nor have another datacenter call for it', async (context) => {
+  const all = await datacenters(context)
+  const call = (at: string, method: string) =>
+    all.of(at).endpoints.handle(method, BODY, serverOf('dc3')).then(String, messageOf)
+  assert.match(await call('dc1', `${whoCalls.name}@dc2`), /only servers of datacenter "dc1"/)
+  assert.match(await call('dc2', whoCalls.name), /only servers of datacenter "dc2"/)
+  assert.deepEqual(all.of('dc2').sent, [])
+})
