@@ -228,7 +228,7 @@ export const kubernetesError = errorTable({
     message: ({ names }: { names: readonly string[] }) =>
       `A rotation has replaced a key or token in Secret "${names.join('", "')}", which the controller does not manage`,
     hint: () =>
-      'update the Secret at its source, as docs/kubernetes/trust.md describes, or let the controller adopt it by adding the label managed-by=consul-k8s',
+      'update the Secret at its source, as docs/trust/kubernetes.md describes, or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
   REPLICATION_TOKEN_REVOKED: {
     status: 409,

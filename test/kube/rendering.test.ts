@@ -9,7 +9,7 @@ import { parse } from 'yaml'
 import { loadConfig } from '#agent'
 import { generateBackupKey } from '#backup'
 import { readGuide } from './guide.ts'
-import { merged, primaryValues } from './installation.ts'
+import { merged, primaryValues, secondaryValues } from './installation.ts'
 import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
 
@@ -258,4 +258,55 @@ test('one value turns on backups, and the servers accept the settings for a volu
     render({ server: { backup: { recipients: [identity] } } }),
     (error) => /must list public keys/.test(String(error)) && !String(error).includes(identity),
   )
+})
+
+const invitation = { global: { federation: { invitation: { secretName: 'invited' } } } }
+const serverConfigOf = (objects: readonly Rendered[], file: string) =>
+  JSON.parse(objects.find(({ metadata }) => metadata.name.endsWith('-server-config'))?.data?.[file] ?? '')
+
+test('one value makes a datacenter an invited secondary, which mounts nothing of the primary', async () => {
+  const objects = await render(merged(invitation, { global: { datacenter: 'dc2', acls: { manageSystemACLs: true } } }))
+  assert.deepEqual(serverConfigOf(objects, 'federation-config.json'), {
+    connect: { enabled: true, enable_mesh_gateway_wan_federation: true },
+    federation: { invitation_file: '/consul/secrets/invitation/invitation' },
+  })
+  const servers = JSON.stringify(objects.find(({ kind }) => kind === 'StatefulSet'))
+  assert.deepEqual(
+    [...servers.matchAll(/"secretName":"([^"]*)"/g)].map(([, name]) => name),
+    ['consul-consul-ca-cert', 'consul-consul-server-cert', 'invited', 'consul-consul-local-management-acl-token'],
+  )
+  assert.ok(objects.some(({ kind, metadata }) => kind === 'Deployment' && metadata.name.endsWith('-mesh-gateway')))
+  await assert.rejects(render(primaryValues(invitation)), /createFederationSecret is only valid in the primary/)
+  await assert.rejects(render({ global: { federation: { invitation: { secretKey: 'a' } } } }), /requires secretName/)
+})
+
+test('a conversion restarts only the servers, the controller and the terminating gateways', async () => {
+  const enabled = { enabled: true }
+  const before = secondaryValues('dc2', 'https://api.invalid', {
+    ingressGateways: enabled,
+    terminatingGateways: enabled,
+  })
+  const workloads = async (values: object) =>
+    (await render(values)).filter(({ kind }) => kind === 'Deployment' || kind === 'StatefulSet')
+  const unchanged = new Set((await workloads(before)).map((each) => JSON.stringify(each)))
+  const changed = (await workloads(merged(before, invitation))).filter((each) => !unchanged.has(JSON.stringify(each)))
+  assert.deepEqual(changed.map(({ metadata }) => metadata.name).sort(), [
+    'consul-controller',
+    'consul-server',
+    'consul-terminating-gateway',
+  ])
+  // The servers keep replicating until they have redeemed the invitation.
+  assert.match(JSON.stringify(changed), /-value-file=acl\.tokens\.replication=/)
+})
+
+test('the Secrets of your own CAs are mounted as directories, so that a renewal reaches the servers', async () => {
+  const global = { meshCA: { secretName: 'mesh' }, federation: { serverCA: { secretName: 'servers' } } }
+  const objects = await render(primaryValues({ global }))
+  const servers = JSON.stringify(objects.find(({ kind }) => kind === 'StatefulSet'))
+  const { ca_key_file: meshKey } = serverConfigOf(objects, 'server.json').connect
+  const { key_file: serverKey } = serverConfigOf(objects, 'federation-config.json').federation.server_ca
+  for (const file of [meshKey, serverKey]) {
+    assert.ok(servers.includes(`"mountPath":"${file.replace('/tls.key', '')}","readOnly":true}`), file)
+  }
+  await assert.rejects(render({ global }), /serverCA requires global\.federation\.enabled/)
 })

@@ -160,6 +160,8 @@ spec:
         - name: invitation
           secret:
             secretName: {{ $invitation.secretName }}
+            # The servers need the invitation only once.
+            optional: true
             defaultMode: 0440
             items:
               - { key: {{ $invitation.secretKey | default "invitation" }}, path: invitation }

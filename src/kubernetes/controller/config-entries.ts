@@ -29,6 +29,8 @@ import { flatNameUse } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
+/** Matches the primary's refusal of an entry that an invited datacenter may not write. */
+const GRANT_REFUSAL = /Permission denied.*hanse federation grant/s
 
 export interface ConfigEntriesDependencies {
   readonly api: KubeApi
@@ -46,8 +48,13 @@ export interface EntryDatacenters {
   readonly primaryDatacenter: string
 }
 
-/** Reasons for `Synced=False`, named as in Consul's controller. */
-type Reason = 'ConsulAgentError' | 'ExternallyManagedConfigError' | 'InvalidSpecError' | 'DuplicateError'
+/** Reasons for `Synced=False`. All but the last are named as in Consul's controller. */
+type Reason =
+  | 'ConsulAgentError'
+  | 'ExternallyManagedConfigError'
+  | 'InvalidSpecError'
+  | 'DuplicateError'
+  | 'NotGrantedError'
 
 class NotSyncedError extends Error {
   readonly reason: Reason
@@ -144,7 +151,10 @@ async function reconcileResource(
     for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, claim, round)))
     await updateStatus(kind, object, synced([...claim.warnings, ...kept], dependencies.clock), dependencies)
     return kept.length > 0
-  } catch (error) {
+  } catch (thrown) {
+    // The periodic resync notices a new grant.
+    const isDenied = thrown instanceof HanseError && GRANT_REFUSAL.test(thrown.message)
+    const error = isDenied ? new NotSyncedError('NotGrantedError', thrown.message) : thrown
     await updateStatus(kind, object, notSynced(error, dependencies.clock), dependencies)
     // Errors that need user action are not retried until the object changes.
     if (!(error instanceof NotSyncedError)) throw error
