@@ -22,11 +22,12 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
 
 export const command: Command = {
   name: 'k8s federate',
-  help: `Installs the Helm chart in both clusters, copies the federation secret from the primary to the secondary (in memory, never through
-a file), and waits until each datacenter can query the other. If the command is interrupted, run it again to resume.
+  help: `Installs the Helm chart in both clusters, copies an invitation (with \`-invite\`) or the federation secret from the primary to the
+secondary (in memory, never through a file), and waits until each datacenter can query the other. If the command is interrupted, run
+it again to resume.
 An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
-the existing values, and the values files and \`-set\` flags are applied last. A datacenter that becomes a secondary adopts the
-primary's CA and gossip key.`,
+the existing values, and the values files and \`-set\` flags are applied last. Without \`-invite\`, a datacenter that becomes a
+secondary adopts the primary's CA and gossip key.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
     'secondary-context': {
@@ -42,6 +43,15 @@ primary's CA and gossip key.`,
       kind: 'bool',
       help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Rejected if injected pods run without it",
     },
+    invite: {
+      kind: 'bool',
+      help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Converts an existing secondary",
+    },
+    'config-write': {
+      kind: 'list',
+      value: 'prefix',
+      help: 'Let the invited secondary write the config entries of the services with this name prefix; repeatable',
+    },
     set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     ...(namespace && { namespace }),
@@ -54,6 +64,8 @@ primary's CA and gossip key.`,
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
       enableNamespaces: flags.bool('enable-namespaces'),
+      invite: flags.bool('invite'),
+      configWrite: flags.list('config-write'),
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
     }

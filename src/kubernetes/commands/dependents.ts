@@ -4,7 +4,7 @@
 import { messageOf } from '#base'
 import { FederationStatus } from '#client'
 import { isReady, type Pod } from '../api/resources.ts'
-import { type ControllerSettings, isSecondary } from '../controller/settings.ts'
+import { type ControllerSettings, isInvited, isSecondary } from '../controller/settings.ts'
 import { keyOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPods, listObjects } from './mesh-pods.ts'
@@ -52,15 +52,22 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
 }
 
 async function secondaryWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
-  if (isSecondary(settings)) return []
   const selector = `app=consul,component=server,release=${settings.release}`
   const server = (await listObjects<Pod>(tools, 'pods', '--selector', selector)).find(isReady)
   const unknown = (reason: string) =>
-    settings.meshGateway.enabled ? [`Failed to check for secondary datacenters: ${reason}`] : []
+    settings.meshGateway.enabled && !isSecondary(settings)
+      ? [`Failed to check for secondary datacenters: ${reason}`]
+      : []
   if (server === undefined) return unknown('no server pod is ready')
   const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return unknown(answer.text)
-  const { Datacenters } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  const { Datacenters, PrimaryDatacenter } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  // The servers know of a promotion, and the Helm values do not.
+  if (![settings.datacenter, ''].includes(PrimaryDatacenter)) {
+    const evict = `hanse federation evict ${settings.datacenter}`
+    const text = `${settings.datacenter} stays a member of the federation, and rotations wait for it. Unless you install it again with its data, run in the primary: ${evict}`
+    return isInvited(settings) ? [text] : []
+  }
   const others = Datacenters.map(({ Name }) => Name).filter((name) => name !== settings.datacenter)
   if (others.length === 0) return []
   return [

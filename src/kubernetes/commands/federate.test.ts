@@ -19,7 +19,9 @@ const SECRET = renderFederationSecret({
   },
   serverConfig: { primaryDatacenter: 'dc1', primaryGateways: ['192.0.2.1:443'] },
 })
-const OPEN = { name: 'consul', release: 'consul', datacenter: 'dc1' }
+const INVITATION = 'hanse-invite-1.hush.sum'
+const INVITED = { Datacenter: 'dc2', Status: 'active', JoinedBy: 'invitation' }
+const OPEN = { name: 'consul', release: 'consul', datacenter: 'dc1', meshGateway: { service: 'mesh-gateway' } }
 const PROTECTED = { ...OPEN, tls: { enabled: true }, acls: { manage: true }, gossip: { autoGenerate: true } }
 const NAMESPACED = { ...PROTECTED, injection: { qualifiedNames: true } }
 
@@ -37,6 +39,12 @@ class Cluster extends ClusterTools {
   installed: object = NAMESPACED
   /** Names of the injected pods, one per line. */
   pods = ''
+  /** The members that this cluster's servers list, and the PersistentVolumeClaims that it has. */
+  members: readonly object[] = []
+  claims = ''
+  /** The arguments of the `hanse federation` commands that ran in a server, and the manifests that were applied. */
+  readonly commands: string[] = []
+  readonly applied: string[] = []
   /** Output or error of `helm get values`. */
   readonly #values: string | Error
 
@@ -55,7 +63,12 @@ class Cluster extends ClusterTools {
     return this.#values
   }
 
-  override async kubectl([verb, what]: readonly string[]): Promise<string> {
+  override async kubectl(args: readonly string[], { input = '' }: RunOptions = {}): Promise<string> {
+    const [verb, what, name] = args
+    const [, command] = /hanse federation (.*) 2>&1/.exec(args.at(-1) ?? '') ?? []
+    if (command !== undefined) return this.#federation(command)
+    if (verb === 'apply') this.applied.push(input)
+    if (name === 'consul-bootstrap-acl-token') return JSON.stringify({ data: { token: btoa('token') } })
     const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
     const answers: Readonly<Record<string, string>> = {
       'config view': 'https://api.invalid',
@@ -65,9 +78,17 @@ class Cluster extends ClusterTools {
       'get configmaps': JSON.stringify({ items: [configMap(PROTECTED)] }),
       'get secret': SECRET,
       'get pods': this.pods,
-      'exec statefulset/consul-server': 'consul',
+      'get persistentvolumeclaims': this.claims,
+      'exec statefulset/consul-server': 'consul\nmesh-gateway',
     }
     return answers[`${verb} ${what}`] ?? ''
+  }
+
+  #federation(command: string): string {
+    if (command.startsWith("'members'")) return JSON.stringify({ Members: this.members })
+    this.commands.push(command)
+    this.members = [INVITED]
+    return command.startsWith("'invite'") ? `A note\n${INVITATION}\n` : 'Datacenter "dc2" may write'
   }
 
   /** Returns the values passed to the helm call that has the given argument. */
@@ -79,7 +100,12 @@ class Cluster extends ClusterTools {
 
 const having = (values: object | null) => new Cluster(JSON.stringify(values))
 
-async function federated(primary: Cluster, secondary = new Cluster(), enableNamespaces = false): Promise<string> {
+async function federated(
+  primary: Cluster,
+  secondary = new Cluster(),
+  enableNamespaces = false,
+  more = {},
+): Promise<string> {
   const lines: string[] = []
   const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
   await federate(
@@ -89,6 +115,7 @@ async function federated(primary: Cluster, secondary = new Cluster(), enableName
       release: 'consul',
       chart: 'chart',
       enableNamespaces,
+      ...more,
     },
     { clock: systemClock, random: systemRandom, signal: primary.signal, print: (line) => void lines.push(line) },
   )
@@ -225,4 +252,37 @@ test('namespaces are enabled on request, are never disabled, and are not enabled
     false,
   )
   assert.match(await federated(flat), /^Warning: stand-in: namespaces: 2 injected pods/m)
+})
+
+test('with an invitation, the secondary gets nothing else from the primary', async () => {
+  const [primary, secondary] = [new Cluster(), new Cluster()]
+  await assert.rejects(federated(primary, secondary, false, { invite: true }), /both named "dc1"/)
+  await assert.rejects(federated(primary, secondary, false, { configWrite: ['a'] }), /-config-write requires -invite/)
+  assert.equal(primary.given('--install'), undefined)
+
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  const output = await federated(primary, secondary, false, { invite: true, configWrite: ["it's; ", ''] })
+  assert.deepEqual(primary.commands, [`'invite' '-dc=dc2' '-config-write=it'\\''s; ' '-config-write='`])
+  assert.deepEqual(primary.given('--install').global.federation, { enabled: true })
+  assert.deepEqual(
+    secondary.applied.map((text) => JSON.parse(text).data),
+    [{ invitation: btoa(INVITATION) }],
+  )
+  const { global } = secondary.given('--install')
+  assert.deepEqual(global.federation.invitation, { secretName: 'consul-invitation', secretKey: 'invitation' })
+  assert.deepEqual([global.tls, global.gossipEncryption], [{ enabled: true }, { autoGenerate: true }])
+  assert.doesNotMatch(output + JSON.stringify(secondary.calls), /hush|k8sAuthMethodHost|replicationToken/)
+})
+
+test('a secondary that has joined by invitation is not invited again, and never gets the federation secret', async () => {
+  const [primary, secondary] = [
+    new Cluster(),
+    having({ global: { federation: { invitation: { secretName: 'own' } } } }),
+  ]
+  primary.members = [INVITED]
+  secondary.claims = 'persistentvolumeclaim/data'
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  assert.match(await federated(primary, secondary, false, { configWrite: ['shop_'] }), /has already joined/)
+  assert.deepEqual([primary.commands, secondary.applied], [["'grant' '-dc=dc2' '-config-write=shop_'"], []])
+  assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
 })

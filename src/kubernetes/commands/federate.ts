@@ -1,49 +1,41 @@
 /**
  * Implements `hanse k8s federate`, which automates the manual federation steps in docs/kubernetes/federation.md.
  *
- * Every step is idempotent, so an interrupted run can be repeated. The federation secret is copied between the clusters
- * in memory only.
+ * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
+ * between the clusters in memory only.
  */
-import { Backoff, type Clock, HanseError, messageOf, type Random, sleep } from '#base'
+import { Backoff, type Clock, messageOf, type Random, sleep } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { grant, hasServerData, invite, joinedBy, storeInvitation } from './federate-invitation.ts'
 import {
-  hasNamespaces,
+  type FederateOptions,
+  type FederationSide,
+  invitedJoinOptions,
+  secondaryGetsNamespaces,
+} from './federate-options.ts'
+import { preflightBothClusters } from './federate-preflight.ts'
+import {
   hasOwnCaOrGossipKey,
+  invitationKeyOf,
+  invitedValues,
   primaryValues,
   secondaryValues,
   withNamespaces,
 } from './federation-values.ts'
-import { clusterFindings, helmValuesInput, renderedChart } from './preflight.ts'
+import { helmValuesInput } from './preflight.ts'
 import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
 const STEP_TIMEOUT_SECONDS = 300
+/** The primary publishes the addresses of its gateways within seconds, so a refusal that lasts longer is final. */
+const INVITE_TIMEOUT_SECONDS = 30
+const NEEDS_INVITE =
+  '-config-write requires -invite: a secondary with the federation secret may write every config entry'
 const POLL_BACKOFF = { minMs: 250, maxMs: 2_000 }
-
-/** One of the two clusters to federate. */
-export interface FederationSide {
-  readonly tools: ClusterTools
-  readonly datacenter: string
-  /** Additional values files. They override both the release's values and the generated ones. */
-  readonly valuesFiles: readonly string[]
-  /** Individual values in Helm's --set syntax. */
-  readonly set: readonly string[]
-}
-
-/** The two clusters and the chart to install in both. */
-export interface FederateOptions {
-  readonly primary: FederationSide
-  readonly secondary: FederationSide
-  readonly release: string
-  readonly chart: string
-  /** Enables `global.enableConsulNamespaces` in both clusters. Without it, each release keeps its setting. */
-  readonly enableNamespaces?: boolean
-}
 
 export interface FederateDependencies {
   readonly clock: Clock
@@ -54,8 +46,8 @@ export interface FederateDependencies {
 }
 
 /**
- * Installs the primary and the secondary datacenter, and copies the federation secret from the primary's cluster to the
- * secondary's. An existing Helm release is upgraded, and retains its values.
+ * Installs the primary and the secondary datacenter, and copies an invitation or the federation secret from the
+ * primary's cluster to the secondary's. An existing Helm release is upgraded, and retains its values.
  *
  * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
@@ -65,41 +57,22 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
 
   print('Running preflight checks on both clusters')
-  const apiUrl = await preflightBothClusters(options, print)
+  // A secondary that has joined by invitation never gets the federation secret. Preflight reports unreadable values.
+  const before = await valuesOfRelease(options.release, secondary.tools).catch(() => undefined)
+  const invites = options.invite === true || invitationKeyOf(before) !== undefined
+  if (!invites && options.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
+  const apiUrl = await preflightBothClusters(options, invites, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
-  const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter)
+  const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter, invites)
   const primarySettings = await install(
     primary,
     options,
     withNamespaces(ofPrimary, options.enableNamespaces === true),
     dependencies,
   )
-  const secretName = secretNames(primarySettings).federation
-  print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
-  const read = () => primary.tools.kubectl(['get', 'secret', secretName, '--output', 'yaml'])
-  await until('the federation secret', async () => void (await read()))
-  print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
-  await until('ProxyDefaults to be accepted', () => applyProxyDefaults(primary.tools))
-
-  print(`4. Copying the federation secret to ${secondary.tools.name}`)
-  const { namespace } = secondary.tools
-  await makeNamespace(secondary.tools)
-  const secret = parseFederationSecret(await read(), `Secret ${secretName}`)
-  const manifest = renderFederationSecret(secret, secretName, namespace)
-  await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
-  // Read the Helm release's values again, since minutes may have passed. Read them before calling install(), which may
-  // delete the only Helm release Secret that records the values.
-  const present = await valuesOfRelease(options.release, secondary.tools)
-  print(
-    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
-  )
-  if (hasOwnCaOrGossipKey(present))
-    print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
-  const values = withNamespaces(
-    secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
-    secondaryGetsNamespaces(options, primarySettings, present),
-  )
-  const secondarySettings = await install(secondary, options, values, dependencies)
+  const secondarySettings = invites
+    ? await joinByInvitation(options, primarySettings, dependencies)
+    : await joinWithSecret(options, primarySettings, apiUrl, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
@@ -119,99 +92,102 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
-/** A new secondary follows the primary, whose config entries it replicates. An existing one may have flat pods. */
-function secondaryGetsNamespaces(
+async function routeThroughGateways({ tools }: FederationSide, dependencies: FederateDependencies): Promise<void> {
+  dependencies.print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
+  await waitFor('ProxyDefaults to be accepted', () => applyProxyDefaults(tools), dependencies)
+}
+
+/** Copies the federation secret and installs the secondary. @returns the secondary's settings */
+async function joinWithSecret(
   options: FederateOptions,
-  primary: ControllerSettings,
-  present: Values | undefined,
-): boolean {
-  const { qualifiedNames, nameMigration } = primary.injection
-  return options.enableNamespaces === true || (present === undefined && qualifiedNames && nameMigration === '')
-}
-
-/** Counts the injected pods in a cluster. */
-async function injectedPodCount(tools: ClusterTools): Promise<number> {
-  const selector = ['--selector', INJECTED_PODS_SELECTOR]
-  const names = await tools.kubectl(['get', 'pods', '--all-namespaces', ...selector, '--output', 'name'])
-  return names.split('\n').filter((line) => line !== '').length
-}
-
-/**
- * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
- * and objects owned by another release.
- *
- * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
- * @throws CLUSTERS_UNFIT, listing all problems
- */
-async function preflightBothClusters(given: FederateOptions, print: (line: string) => void): Promise<string> {
-  const { primary, secondary, release, chart, enableNamespaces = false } = given
-  const problems: string[] = []
-  const check = async (
-    side: FederationSide,
-    valuesOver: (present: Values | undefined) => Values,
-  ): Promise<ControllerSettings | undefined> => {
-    let present: Values | undefined
-    let values: Values
-    try {
-      present = await valuesOfRelease(release, side.tools)
-      values = valuesOver(present)
-    } catch (error) {
-      side.tools.signal.throwIfAborted()
-      const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
-      problems.push(`${side.tools.name}: values of release "${release}": ${messageOf(error)}${hint}`)
-      return undefined
-    }
-    const options = { release, chart, valuesFiles: side.valuesFiles, values, set: side.set }
-    const rendered = await renderedChart(options, side.tools)
-    const found = 'level' in rendered ? [rendered] : await clusterFindings(options, rendered, side.tools)
-    for (const { level, what, text, hint } of found) {
-      if (level !== 'problem') continue
-      problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
-    }
-    if ('level' in rendered) return undefined
-    const { qualifiedNames, nameMigration } = rendered.settings.injection
-    const skipsMigration = present !== undefined && !hasNamespaces(present) && qualifiedNames && nameMigration === ''
-    const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
-    if (pods > 0) {
-      const text = `${side.tools.name}: namespaces: ${pods} injected pods have flat service names, and their calls can fail from the moment namespaces are enabled until they are restarted`
-      const hint = 'follow the migration in docs/kubernetes/namespaces.md'
-      // An explicit Helm value is the way to accept the interruption.
-      if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
-      else print(`Warning: ${text}. To avoid that, ${hint}`)
-    }
-    return rendered.settings
-  }
-  const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
-  const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await check(primary, (present) =>
-    withNamespaces(primaryValues(present, primary.datacenter), enableNamespaces),
-  )
-  if (settings !== undefined) {
-    const { datacenter, acls } = settings
-    const names = secretNames(settings)
-    // Use a placeholder, because the federation secret does not exist yet. This check depends only on which keys the
-    // secret has, not on their values.
-    const secret = {
-      caCert: '',
-      caKey: '',
-      serverConfig: { primaryDatacenter: datacenter, primaryGateways: [] },
-      ...(acls.manage ? { replicationToken: '' } : {}),
-      ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
-    }
-    const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    const other = await check(secondary, (present) =>
-      withNamespaces(secondaryValues(present, joining), secondaryGetsNamespaces(given, settings, present)),
+  primarySettings: ControllerSettings,
+  apiUrl: string,
+  dependencies: FederateDependencies,
+): Promise<ControllerSettings> {
+  const { primary, secondary } = options
+  const { print } = dependencies
+  const secretName = secretNames(primarySettings).federation
+  print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
+  const read = async ({ tools }: FederationSide) =>
+    parseFederationSecret(
+      await tools.kubectl(['get', 'secret', secretName, '--output', 'yaml']),
+      `Secret ${secretName}`,
     )
-    if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
-      const hint =
-        "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
-      problems.push(
-        `${secondary.tools.name}: gossip: encryption is enabled here but not in the primary\n  hint: ${hint}`,
-      )
+  await waitFor('the federation secret', async () => void (await read(primary)), dependencies)
+  await routeThroughGateways(primary, dependencies)
+
+  print(`4. Copying the federation secret to ${secondary.tools.name}`)
+  await makeNamespace(secondary.tools)
+  let secret = await read(primary)
+  const held = await read(secondary).catch(() => undefined)
+  if (held !== undefined && held.caKey !== secret.caKey) {
+    // After a rotation of the server CA, a member keeps the old CA as its local one, because its running pods trust only that.
+    const lookUp = () =>
+      joinedBy(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
+    if (
+      (await waitFor('the list of members', lookUp, dependencies)) &&
+      (await hasServerData(options.release, secondary.tools))
+    ) {
+      secret = { ...secret, caCert: held.caCert, caKey: held.caKey }
     }
   }
-  if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
-  return apiUrl
+  const manifest = renderFederationSecret(secret, secretName, secondary.tools.namespace)
+  await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
+  // Read the Helm release's values again, since minutes may have passed. Read them before calling install(), which may
+  // delete the only Helm release Secret that records the values.
+  const present = await valuesOfRelease(options.release, secondary.tools)
+  print(
+    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
+  )
+  if (hasOwnCaOrGossipKey(present))
+    print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
+  const values = withNamespaces(
+    secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
+    secondaryGetsNamespaces(options, primarySettings, present),
+  )
+  return await install(secondary, options, values, dependencies)
+}
+
+/** Invites the secondary unless it has joined, and installs it. @returns the secondary's settings */
+async function joinByInvitation(
+  options: FederateOptions,
+  settings: ControllerSettings,
+  dependencies: FederateDependencies,
+): Promise<ControllerSettings> {
+  const { primary, secondary, release, configWrite = [] } = options
+  const { print } = dependencies
+  const datacenter = secondary.datacenter.toLowerCase()
+  const inPrimary = { settings, tools: primary.tools }
+  print("2. Waiting for the primary's mesh gateways to get an address, which the invitation contains")
+  const hasGateways = () =>
+    assertListsServices(primary.tools, settings, settings.datacenter, settings.meshGateway.service)
+  await waitFor('the mesh gateways', hasGateways, dependencies)
+  await routeThroughGateways(primary, dependencies)
+
+  await makeNamespace(secondary.tools)
+  const present = await valuesOfRelease(release, secondary.tools)
+  const joining = invitedJoinOptions(datacenter, settings, present)
+  const hasJoined = async () => (await joinedBy(datacenter, inPrimary)) === 'invitation'
+  if (
+    (await waitFor('the list of members', hasJoined, dependencies)) &&
+    (await hasServerData(release, secondary.tools))
+  ) {
+    print(`4. "${datacenter}" has already joined, and needs no invitation`)
+    if (configWrite.length > 0) await grant(datacenter, configWrite, inPrimary)
+  } else {
+    print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
+    const create = () => invite(datacenter, configWrite, inPrimary)
+    const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
+    await storeInvitation(invitation, joining.invitation, secondary.tools)
+  }
+  print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
+  const values = withNamespaces(invitedValues(present, joining), secondaryGetsNamespaces(options, settings, present))
+  const installed = await install(secondary, options, values, dependencies)
+  const assertJoined = async () => {
+    if (!(await hasJoined())) throw new Error('it has not redeemed the invitation yet')
+  }
+  await waitFor(`"${datacenter}" to join`, assertJoined, dependencies)
+  return installed
 }
 
 /**
@@ -283,23 +259,29 @@ async function assertListsServices(
   tools: ClusterTools,
   { name }: ControllerSettings,
   datacenter: string,
+  service = 'consul',
 ): Promise<void> {
   const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
   const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
-  if (!/^consul$/m.test(services)) throw new Error('no services are listed yet')
+  if (!services.split('\n').includes(service)) throw new Error(`the service "${service}" is not listed yet`)
 }
 
-async function waitFor(what: string, check: () => Promise<void>, dependencies: FederateDependencies): Promise<void> {
+async function waitFor<T>(
+  what: string,
+  check: () => Promise<T>,
+  dependencies: FederateDependencies,
+  seconds = STEP_TIMEOUT_SECONDS,
+): Promise<T> {
   const { clock, signal } = dependencies
   const backoff = new Backoff(POLL_BACKOFF, dependencies)
-  const deadlineMs = clock.nowMs() + STEP_TIMEOUT_SECONDS * 1_000
+  const deadlineMs = clock.nowMs() + seconds * 1_000
   for (;;) {
     try {
       return await check()
     } catch (error) {
       signal.throwIfAborted()
       if (clock.nowMs() > deadlineMs) {
-        throw kubernetesError('STEP_TIMEOUT', { what, seconds: STEP_TIMEOUT_SECONDS, reason: messageOf(error) }, error)
+        throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason: messageOf(error) }, error)
       }
       await backoff.pause(signal)
     }

@@ -5,6 +5,7 @@
  * release's existing values.
  */
 import type { FederationSecret } from '#federation'
+import type { SecretKey } from '../controller/settings.ts'
 import { isValues, type Values } from './releases.ts'
 
 /** The inputs that a secondary needs to join a federation. */
@@ -55,9 +56,10 @@ function baseOf(present: Values | undefined, datacenter: string): Values {
 /**
  * Returns the primary's Helm values.
  * @param present - the release's current values; undefined if it is not installed
+ * @param invites - whether the secondary joins by invitation, which needs no federation secret
  */
-export function primaryValues(present: Values | undefined, datacenter: string): Values {
-  const needed = { federation: { createFederationSecret: true }, acls: { createReplicationToken: true } }
+export function primaryValues(present: Values | undefined, datacenter: string, invites = false): Values {
+  const needed = invites ? {} : { federation: { createFederationSecret: true }, acls: { createReplicationToken: true } }
   const hasKey = Boolean(at(present, 'global.gossipEncryption.secretName'))
   const protection = {
     acls: { manageSystemACLs: true },
@@ -137,6 +139,40 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
   const place = replaced.length === 0 ? 0 : volumes.indexOf(replaced[0])
   extraVolumes.splice(place, 0, { type: 'secret', name: secretName, items, load: true })
   return merged(baseOf(present, datacenter), { global, server: { extraVolumes } })
+}
+
+/** The Secret key in which a release expects its invitation; undefined if the release does not join by invitation. */
+export function invitationKeyOf(present: Values | undefined): SecretKey | undefined {
+  const text = (name: string) => String(at(present, `global.federation.invitation.${name}`) ?? '')
+  return text('secretName') === ''
+    ? undefined
+    : { secretName: text('secretName'), secretKey: text('secretKey') || 'invitation' }
+}
+
+/** The inputs that a secondary needs to join by invitation. */
+export interface InvitedJoinOptions {
+  readonly datacenter: string
+  readonly invitation: SecretKey
+  /** What the primary has enabled. */
+  readonly acls: boolean
+  readonly encryptsGossip: boolean
+}
+
+/**
+ * Returns the Helm values of a secondary that joins by invitation. An installed release keeps its CA and gossip key,
+ * which its running pods rely on.
+ *
+ * @param present - the release's current values; undefined if it is not installed
+ */
+export function invitedValues(present: Values | undefined, joining: InvitedJoinOptions): Values {
+  const { datacenter, invitation, acls, encryptsGossip } = joining
+  const needsKey = encryptsGossip && !at(present, 'global.gossipEncryption.secretName')
+  const global = {
+    federation: { invitation, createFederationSecret: false },
+    acls: { createReplicationToken: false, ...(acls ? { manageSystemACLs: true } : {}) },
+    ...(needsKey ? { gossipEncryption: { autoGenerate: true } } : {}),
+  }
+  return merged(baseOf(present, datacenter), { global })
 }
 
 /** Whether a release's values enable namespaces. */

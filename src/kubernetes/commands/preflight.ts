@@ -17,10 +17,11 @@ import {
   secretExpectationsOf,
   secretProblems,
 } from '../controller/received-secret.ts'
-import { type ControllerSettings, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS } from './dependents.ts'
 import type { Finding } from './finding.ts'
+import { checkInvitation } from './invitation-check.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
 
@@ -72,7 +73,8 @@ export async function preflight(
   if (offline) return findings
   const { settings } = rendered
   findings.push(...(await clusterFindings(options, rendered, tools)))
-  if (isSecondary(settings)) findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
+  if (isInvited(settings)) findings.push(...(await checkInvitation(settings, tools, clock).catch(failed(tools))))
+  else if (isSecondary(settings)) findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
   return findings
 }
 

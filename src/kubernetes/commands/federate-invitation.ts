@@ -1,0 +1,70 @@
+/**
+ * The steps of `hanse k8s federate` that ask the primary about its members, and invite a secondary.
+ */
+import { secretData } from '../api/resources.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { Members } from '../controller/trust-api.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { execInServer } from './server-exec.ts'
+
+const INVITATION = /^hanse-invite-\S+$/m
+
+/** The primary's installed release. */
+export interface InstalledPrimary {
+  readonly settings: ControllerSettings
+  readonly tools: ClusterTools
+}
+
+const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`
+
+/** Runs `hanse federation` in a server of the primary. @throws unless the output matches `expected` */
+async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledPrimary): Promise<string> {
+  const server = { metadata: { name: `${settings.name}-server-0` } }
+  const output = await execInServer(`hanse federation ${words.map(quoted).join(' ')}`, { settings, server }, tools, '')
+  if (typeof output !== 'string') throw new Error(output.text)
+  const [match] = expected.exec(output) ?? []
+  if (match === undefined) throw new Error(output.trim())
+  return match
+}
+
+/** Returns how a datacenter has joined; undefined if it is not a member. */
+export async function joinedBy(datacenter: string, primary: InstalledPrimary): Promise<string | undefined> {
+  const json = JSON.parse(await run(['members', '-format=json'], /^\{[\s\S]*\}/, primary))
+  const members = Members.fromJson(json, '', { unknownKeys: 'skip' }).Members
+  return members.find(({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active')?.JoinedBy
+}
+
+const grantFlags = (datacenter: string, prefixes: readonly string[]) => [
+  `-dc=${datacenter}`,
+  ...prefixes.map((prefix) => `-config-write=${prefix}`),
+]
+
+/** Returns a new invitation. */
+export const invite = (datacenter: string, prefixes: readonly string[], primary: InstalledPrimary): Promise<string> =>
+  run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
+
+/** Replaces the grant of a datacenter that has already joined. */
+export const grant = (datacenter: string, prefixes: readonly string[], primary: InstalledPrimary): Promise<string> =>
+  run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
+
+/** Stores an invitation in the secondary's cluster. It is passed on standard input. */
+export async function storeInvitation(
+  invitation: string,
+  { secretName: name, secretKey }: { readonly secretName: string; readonly secretKey: string },
+  tools: ClusterTools,
+): Promise<void> {
+  const manifest = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name },
+    data: secretData({ [secretKey]: invitation }),
+  }
+  const input = JSON.stringify(manifest)
+  await tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input })
+}
+
+/** Whether a cluster has volumes of a release's servers, which outlast an uninstallation. */
+export async function hasServerData(release: string, tools: ClusterTools): Promise<boolean> {
+  const selector = `app=consul,component=server,release=${release}`
+  return (await tools.kubectl(['get', 'persistentvolumeclaims', '--selector', selector, '--output', 'name'])) !== ''
+}

@@ -1,0 +1,116 @@
+/**
+ * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
+ */
+import { HanseError, messageOf } from '#base'
+import { secretNames } from '../api/object-names.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { kubernetesError } from '../errors.ts'
+import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import {
+  type FederateOptions,
+  type FederationSide,
+  invitedJoinOptions,
+  secondaryGetsNamespaces,
+} from './federate-options.ts'
+import { hasNamespaces, invitedValues, primaryValues, secondaryValues, withNamespaces } from './federation-values.ts'
+import { clusterFindings, renderedChart } from './preflight.ts'
+import { type Values, valuesOfRelease } from './releases.ts'
+
+/** Counts the injected pods in a cluster. */
+async function injectedPodCount(tools: ClusterTools): Promise<number> {
+  const selector = ['--selector', INJECTED_PODS_SELECTOR]
+  const names = await tools.kubectl(['get', 'pods', '--all-namespaces', ...selector, '--output', 'name'])
+  return names.split('\n').filter((line) => line !== '').length
+}
+
+/**
+ * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
+ * and objects owned by another release.
+ *
+ * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
+ * @throws CLUSTERS_UNFIT, listing all problems
+ */
+export async function preflightBothClusters(
+  given: FederateOptions,
+  invites: boolean,
+  print: (line: string) => void,
+): Promise<string> {
+  const { primary, secondary, release, chart, enableNamespaces = false } = given
+  const problems: string[] = []
+  const check = async (
+    side: FederationSide,
+    valuesOver: (present: Values | undefined) => Values,
+  ): Promise<ControllerSettings | undefined> => {
+    let present: Values | undefined
+    let values: Values
+    try {
+      present = await valuesOfRelease(release, side.tools)
+      values = valuesOver(present)
+    } catch (error) {
+      side.tools.signal.throwIfAborted()
+      const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
+      problems.push(`${side.tools.name}: values of release "${release}": ${messageOf(error)}${hint}`)
+      return undefined
+    }
+    const options = { release, chart, valuesFiles: side.valuesFiles, values, set: side.set }
+    const rendered = await renderedChart(options, side.tools)
+    const found = 'level' in rendered ? [rendered] : await clusterFindings(options, rendered, side.tools)
+    for (const { level, what, text, hint } of found) {
+      if (level !== 'problem') continue
+      problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
+    }
+    if ('level' in rendered) return undefined
+    const { qualifiedNames, nameMigration } = rendered.settings.injection
+    const skipsMigration = present !== undefined && !hasNamespaces(present) && qualifiedNames && nameMigration === ''
+    const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
+    if (pods > 0) {
+      const text = `${side.tools.name}: namespaces: ${pods} injected pods have flat service names, and their calls can fail from the moment namespaces are enabled until they are restarted`
+      const hint = 'follow the migration in docs/kubernetes/namespaces.md'
+      // An explicit Helm value is the way to accept the interruption.
+      if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
+      else print(`Warning: ${text}. To avoid that, ${hint}`)
+    }
+    return rendered.settings
+  }
+  const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
+  const apiUrl = (await secondary.tools.kubectl(url)).trim()
+  const settings = await check(primary, (present) =>
+    withNamespaces(primaryValues(present, primary.datacenter, invites), enableNamespaces),
+  )
+  if (settings !== undefined) {
+    const { datacenter, acls } = settings
+    const names = secretNames(settings)
+    // Use a placeholder, because the federation secret does not exist yet. This check depends only on which keys the
+    // secret has, not on their values.
+    const secret = {
+      caCert: '',
+      caKey: '',
+      serverConfig: { primaryDatacenter: datacenter, primaryGateways: [] },
+      ...(acls.manage ? { replicationToken: '' } : {}),
+      ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
+    }
+    const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
+    const other = await check(secondary, (present) => {
+      const values = invites
+        ? invitedValues(present, invitedJoinOptions(secondary.datacenter, settings, present))
+        : secondaryValues(present, joining)
+      return withNamespaces(values, secondaryGetsNamespaces(given, settings, present))
+    })
+    if (invites && other?.datacenter === datacenter) {
+      const hint = 'give each datacenter a unique name'
+      problems.push(
+        `${secondary.tools.name}: this datacenter and the primary are both named "${datacenter}"\n  hint: ${hint}`,
+      )
+    }
+    if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
+      const hint =
+        "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
+      problems.push(
+        `${secondary.tools.name}: gossip: encryption is enabled here but not in the primary\n  hint: ${hint}`,
+      )
+    }
+  }
+  if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
+  return apiUrl
+}

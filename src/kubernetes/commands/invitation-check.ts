@@ -1,0 +1,55 @@
+/**
+ * The preflight check of the Secret that holds a secondary's invitation.
+ */
+import type { Clock } from '#base'
+import { parseInvitation } from '#federation'
+import { secretNames } from '../api/object-names.ts'
+import { type Secret, secretValue } from '../api/resources.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import type { Finding } from './finding.ts'
+import { installedReleases } from './releases.ts'
+
+const what = 'invitation'
+
+/** Compares the invitation with the Helm values. @throws the errors of parseInvitation(); TOOL_FAILED, TOOL_MISSING */
+export async function checkInvitation(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  clock: Clock,
+): Promise<readonly Finding[]> {
+  const { datacenter, domain, acls, primaryDatacenter } = settings
+  const { secretName, secretKey } = secretNames(settings).invitation
+  const problem = (text: string, hint: string): Finding => ({ level: 'problem', what, text, hint })
+  const renew = `run "hanse federation invite -dc ${datacenter}" in the primary, and store the output in the key "${secretKey}" of Secret "${secretName}"`
+  const text = secretValue(await tools.get<Secret>(['secret', secretName]), secretKey)
+  if (text === undefined) {
+    return [problem(`key "${secretKey}" of Secret "${secretName}" not found in namespace "${tools.namespace}"`, renew)]
+  }
+  const invitation = parseInvitation(text, `Secret "${secretName}"`)
+  const compared = [
+    ['global.datacenter', datacenter, invitation.datacenter],
+    ['global.domain', domain.toLowerCase().replace(/\.$/, ''), invitation.domain.toLowerCase().replace(/\.$/, '')],
+    ['global.acls.manageSystemACLs', acls.manage, invitation.acls],
+    ['global.gossipEncryption', secretNames(settings).gossipKey.secretName !== '', invitation.encrypted],
+    ['global.federation.primaryDatacenter', primaryDatacenter || invitation.primary, invitation.primary],
+  ] as const
+  const problems = compared.flatMap(([value, here, invited]) =>
+    here === invited
+      ? []
+      : [
+          problem(
+            `${value} is "${here}", but the invitation is for "${invited}"`,
+            'correct the value, or get another invitation',
+          ),
+        ],
+  )
+  if (problems.length > 0) return problems
+  if (invitation.expiresAtMs > clock.wallMs())
+    return [{ level: 'ok', what, text: `from primary "${invitation.primary}"` }]
+  // A datacenter needs its invitation only once.
+  const installed = (await installedReleases(tools, 'here')).find(({ release }) => release === settings.release)
+  const expired = `it expired at ${new Date(invitation.expiresAtMs).toISOString()}`
+  if (!installed?.invitation.secretName) return [problem(expired, renew)]
+  return [{ level: 'ok', what, text: `${expired}, which does not matter once the datacenter has joined` }]
+}
