@@ -4,7 +4,7 @@
  */
 import type { DnsServer, HttpServer } from '#api'
 import { type Clock, type Logger, type LogSink, messageOf } from '#base'
-import { sharedContextOf } from '#net'
+import { sameIdentity, sharedContextOf } from '#net'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { parseGateway } from './gateway-addresses.ts'
@@ -49,8 +49,10 @@ export function makeReload(parts: ReloadDependencies): () => Promise<void> {
     for (const setting of disabledVerifications(parts.settings.config, config)) {
       parts.log.warn('this reload disables a certificate verification setting', { setting })
     }
+    const before = { ...parts.settings }
     await change()
-    parts.log.info('configuration reloaded', { applied: apply.join(',') || 'nothing' })
+    const applied = new Set([...apply, ...(hasNewTlsFiles(before, parts.settings) ? ['tls'] : [])])
+    parts.log.info('configuration reloaded', { applied: [...applied].join(',') || 'nothing' })
   }
   let last: Promise<void> = Promise.resolve()
   return () => {
@@ -59,6 +61,14 @@ export function makeReload(parts: ReloadDependencies): () => Promise<void> {
     last = last.catch(() => undefined).then(reload)
     return last
   }
+}
+
+/** Whether a certificate, key or CA has changed, which the configuration does not show if the paths are the same. */
+function hasNewTlsFiles(before: Settings, after: Settings): boolean {
+  return (['server', 'https', 'grpc'] as const).some((port) => {
+    const [old, next] = [before[port], after[port]]
+    return old && next ? !sameIdentity(old, next) : old !== next
+  })
 }
 
 /**

@@ -72,6 +72,7 @@ test('an HTTPS certificate that expires soon is reported as a problem until a re
   write('new', 0)
   assert.equal((await server.ask('PUT', '/v1/agent/reload')).status, 200)
   assert.equal(await shown(https, ca.certPem), 'new')
+  assert.match(server.output, /configuration reloaded: applied=tls/)
   const after = await status()
   assert.deepEqual(
     after.Certificates.map(({ Name }) => Name),
