@@ -1,6 +1,6 @@
 /**
  * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, the server's TLS
- * certificates (RPC, HTTPS, gRPC), and the leaf certificates of local services. Expiry is reported in the federation
+ * certificates (RPC, HTTPS, gRPC, WAN), and the leaf certificates of local services. Expiry is reported in the federation
  * status and as gauges, in seconds from now.
  *
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
@@ -9,6 +9,7 @@
 import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
 import { CertificateExpiries, type CertificateExpiry, readServedRoots, readSigningCertificate } from '#ca'
 import type { CARoot } from '#codec'
+import { serverCertificatesOf } from '#federation'
 import type { TlsIdentity } from '#net'
 import type { ReadTx, State } from '#state'
 
@@ -86,7 +87,8 @@ export class CertificateMonitor {
       shown === undefined ? [] : [[port, shown.certPem] as const],
     )
     try {
-      return this.#expiries.list({ roots, leafs: this.#leafs(), ...Object.fromEntries(own) }, clock.wallMs())
+      const issued = state.read(serverCertificatesOf).value
+      return this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), ...Object.fromEntries(own) }, clock.wallMs())
     } catch (error) {
       const reason = messageOf(error)
       if (reason !== this.#failed) {

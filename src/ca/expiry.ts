@@ -6,7 +6,16 @@ import { type CARoot, certificatesFromPem, maxPathLength, summarizeCertificate }
 import { colonHex, keyIdOf } from './certificates.ts'
 
 /** A certificate's role, as named in status output and metrics. */
-export type CertificateKind = 'root' | 'cross-signed root' | 'intermediate' | 'leaf' | 'server' | 'https' | 'grpc'
+export type CertificateKind =
+  | 'root'
+  | 'cross-signed root'
+  | 'intermediate'
+  | 'leaf'
+  | 'server'
+  | 'https'
+  | 'grpc'
+  | 'wan'
+  | 'server CA'
 
 /** When one certificate expires, and how urgently the certificate needs renewal. */
 export interface CertificateExpiry {
@@ -41,6 +50,10 @@ export interface ExpirySources {
    * certificate.
    */
   readonly grpc?: string
+  /** The certificate that the primary has issued for connections between datacenters. */
+  readonly wan?: string | undefined
+  /** The CA from which the primary issues those certificates. */
+  readonly serverCa?: string | undefined
 }
 
 const EXPIRES_SOON_FRACTION = 0.1
@@ -87,7 +100,7 @@ export class CertificateExpiries {
    *
    * @throws X509_NOT_PEM or X509_BAD_CERTIFICATE for input that is not a certificate
    */
-  list({ roots, leafs = [], server, https, grpc }: ExpirySources, nowMs: number): CertificateExpiry[] {
+  list({ roots, leafs = [], server, https, grpc, wan, serverCa }: ExpirySources, nowMs: number): CertificateExpiry[] {
     const seen = new Map<string, ReadCertificate | undefined>()
     const found: CertificateExpiry[] = []
     const first = (pem: string, source: string) => {
@@ -115,6 +128,8 @@ export class CertificateExpiries {
       ['server', server],
       ['https', https === server ? undefined : https],
       ['grpc', grpc === server || grpc === https ? undefined : grpc],
+      ['wan', wan],
+      ['server CA', serverCa],
     ] as const) {
       const own = pem === undefined ? undefined : first(pem, kind)
       if (own) found.push(expiryOf(kind, own, nowMs, true))

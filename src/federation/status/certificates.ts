@@ -56,6 +56,16 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
     hint: ({ datacenter }) =>
       `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -node '*'", replace the files, then run "hanse reload"`,
   },
+  wan: {
+    title: 'Server certificate for other datacenters',
+    hint: ({ datacenter, primaryDatacenter }) =>
+      `datacenter "${primaryDatacenter}" renews it while it is valid: restore the connection. After it has expired, run there: hanse federation invite -dc ${datacenter}`,
+  },
+  'server CA': {
+    title: 'CA of the servers',
+    hint: ({ primaryDatacenter }) =>
+      `replace the files of "federation.server_ca" in datacenter "${primaryDatacenter}". A generated CA is replaced automatically, once all members can be reached`,
+  },
   https: {
     title: 'HTTPS certificate (setting "tls.https.cert_file")',
     hint: ({ datacenter }) =>

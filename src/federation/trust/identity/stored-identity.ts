@@ -40,3 +40,9 @@ export function serverSigner(tx: TrustReader): (PemPair & { readonly ca: ServerC
   const keyPem = ca && tx.trustSecrets.get(CA_KEY_PREFIX + ca.ID)
   return ca && keyPem !== undefined ? { ca, certPem: ca.CertPEM, keyPem } : undefined
 }
+
+/** Returns the issued certificate and the active CA, whose expiry is monitored. */
+export function serverCertificatesOf(tx: TrustReader): { readonly wan?: string; readonly serverCa?: string } {
+  const [issued, ca] = [issuedIdentity(tx), activeServerCa(tx)]
+  return { ...(issued && { wan: issued.certPem }), ...(ca && { serverCa: ca.CertPEM }) }
+}
