@@ -26,6 +26,7 @@ export const mapOf = <T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> => em
 export const AgentSelf = struct('Self', {
   Config: struct('Config', { Datacenter: string, PrimaryDatacenter: string, NodeName: string, Version: string }),
   Stats: mapOf(mapOf(string)),
+  Member: struct('SelfMember', { Tags: mapOf(string) }),
   /** The xDS ports for Envoy; 0 or less means that a port is disabled. */
   xDS: struct('xDS', { Port: int, Ports: struct('Ports', { Plaintext: int, TLS: int }) }),
 })

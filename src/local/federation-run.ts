@@ -385,8 +385,7 @@ export class FederationRun {
     await this.#until(`the federation secret of ${primary.name}`, async () => {
       const replicationToken = this.#options.plan.acls ? readToken(primary, 'replication') : undefined
       const exported = await exportFederationSecret(this.client(primary), {
-        caCert: ca.certPem,
-        caKey: ca.keyPem,
+        ca: () => ({ caCert: ca.certPem, caKey: ca.keyPem }),
         ...(replicationToken === undefined ? {} : { replicationToken }),
       })
       manifest = renderFederationSecret(exported)

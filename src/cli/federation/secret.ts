@@ -17,7 +17,8 @@ export const command: Command = {
   name: 'federation secret',
   help: `Writes the federation secret of a primary datacenter, in the format of \`kubectl get secret consul-federation --output yaml\`.
 The secret contains the CA certificate and key, the gossip encryption key, the replication token (if ACLs are enabled), and the
-addresses of the primary's mesh gateways.
+addresses of the primary's mesh gateways. After \`hanse federation rotate server-ca\`, the CA comes from the primary instead of from
+the files, which needs a management token.
 
 ${WARNING}`,
   flags: {
@@ -41,8 +42,10 @@ ${WARNING}`,
     const { flags, env, print, warn, stdout } = context
     const replicationToken = await replicationTokenOf(context)
     const files = {
-      caCert: readTextFile(flags.string('ca') ?? 'consul-agent-ca.pem'),
-      caKey: readTextFile(flags.string('ca-key') ?? 'consul-agent-ca-key.pem'),
+      ca: () => ({
+        caCert: readTextFile(flags.string('ca') ?? 'consul-agent-ca.pem'),
+        caKey: readTextFile(flags.string('ca-key') ?? 'consul-agent-ca-key.pem'),
+      }),
       ...(replicationToken === undefined ? {} : { replicationToken }),
     }
     const client = apiClient({ flags, env })

@@ -52,6 +52,8 @@ export const FederationMember = struct('FederationMember', {
   Unsupported: string,
   /** Whether the member is a former primary that was replaced after its loss, and has not reported since. */
   Lost: bool,
+  /** Whether a member has redeemed an invitation, and some of its servers may still use their earlier certificate. */
+  Converting: bool,
   /** Whether the datacenter has ever held the federation secret, which is also true after a conversion. */
   HeldSecret: bool,
   /** The SHA-256 hashes, in hex, of the valid member credentials. There are two during a rotation. */

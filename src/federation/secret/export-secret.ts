@@ -1,12 +1,14 @@
 /**
- * Builds the federation secret of a running primary from its files and its HTTP API. Only Consul-compatible routes are
- * used, so the primary can be a Consul datacenter.
+ * Builds the federation secret of a running primary from its files and its HTTP API. The primary can be a Consul
+ * datacenter, because routes of Hanse are used only if the server advertises them.
  */
 import { formatHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, type HttpClient, KEYRING, listOf, mapOf } from '#client'
-import { CheckServiceNode } from '#codec'
+import { CheckServiceNode, ServerCAExport } from '#codec'
 import { federationError } from '../errors.ts'
 import { gatewayAddresses } from '../gateways/gateway-locator.ts'
+import { caIdOf, certificatesIn } from '../trust/identity/server-certificates.ts'
+import { joinError } from '../trust/join/errors.ts'
 import type { FederationSecret } from './secret.ts'
 
 const MESH_GATEWAYS = {
@@ -14,10 +16,12 @@ const MESH_GATEWAYS = {
   kind: mapOf(listOf(CheckServiceNode)),
 } as const
 
+const SERVER_CA = { path: '/v1/federation/server-ca', kind: ServerCAExport } as const
+
 /** The parts of the federation secret that are read from the primary's files. */
 export interface SecretFiles {
-  readonly caCert: string
-  readonly caKey: string
+  /** Reads the CA's files. They are not needed once the primary has generated the CA of the servers. */
+  ca(): Pick<FederationSecret, 'caCert' | 'caKey'>
   /** The replication token, if ACLs are enabled. */
   readonly replicationToken?: string
 }
@@ -26,7 +30,7 @@ export interface SecretFiles {
  * Builds the federation secret from the files and the primary's API.
  *
  * @param client - client of a server in the primary datacenter
- * @throws SECRET_NOT_PRIMARY, SECRET_NO_GATEWAY; the client's errors
+ * @throws SECRET_NOT_PRIMARY, SECRET_NO_GATEWAY, SERVER_CA_NOT_EXPORTED; the client's errors
  */
 export async function exportFederationSecret(client: HttpClient, files: SecretFiles): Promise<FederationSecret> {
   const self = await client.get(AGENT_SELF)
@@ -37,13 +41,27 @@ export async function exportFederationSecret(client: HttpClient, files: SecretFi
   if (gateways.length === 0) throw federationError('SECRET_NO_GATEWAY', { datacenter })
   const gossipEncryptionKey = await gossipKeyInUse(client, self)
   return {
-    ...files,
+    ...(await serverCaOf(client, self, files)),
+    ...(files.replicationToken === undefined ? {} : { replicationToken: files.replicationToken }),
     serverConfig: {
       primaryDatacenter: datacenter,
       primaryGateways: gateways.map(({ host, port }) => formatHostPort(host, port)).sort(),
     },
     ...(gossipEncryptionKey === undefined ? {} : { gossipEncryptionKey }),
   }
+}
+
+/** Returns a CA that the federation trusts now, which after a rotation is no longer the one in the files. */
+async function serverCaOf(client: HttpClient, self: AgentSelf, files: SecretFiles) {
+  if (self.Member.Tags?.['ft_tr'] !== '1') return files.ca()
+  const { CertPEM, KeyPEM, Source } = await client.get(SERVER_CA)
+  if (Source === 'tls') return files.ca()
+  if (KeyPEM !== '') return { caCert: CertPEM, caKey: KeyPEM }
+  const ca = files.ca()
+  const [given, active] = [ca.caCert, CertPEM].map((pem) => certificatesIn(pem)[0])
+  if (given && active && caIdOf(given) === caIdOf(active)) return ca
+  const reason = 'the federation uses the CA of federation.server_ca, so -ca and -ca-key must name those files'
+  throw joinError('SERVER_CA_NOT_EXPORTED', { reason })
 }
 
 /**

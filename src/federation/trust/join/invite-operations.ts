@@ -39,7 +39,8 @@ function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: 
   if (read(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
   // A member sees the tokens that pass through it, and could take over another member or widen its own permissions.
   const caller = activeMember(context.core.record(), callerDatacenter ?? '')
-  if (!caller?.CredentialHashes?.length || caller.Datacenter === context.core.datacenter) return undefined
+  const isInvited = caller?.JoinedBy === 'invitation' || caller?.Converting
+  if (!isInvited || caller.Datacenter === context.core.datacenter) return undefined
   return `the invited datacenter "${caller.Datacenter}" may not send this command; run it in the primary`
 }
 
@@ -153,15 +154,8 @@ export function serverCaOperation(context: JoinContext) {
     scope: 'here',
     hasExternalEffects: true,
     callers: (_, { datacenter }) => datacenter,
-    authorize(args, permissions, { readState }) {
-      authorizeTrustChange(args, permissions)
-      if (!read(context, issuedIdentity) || !context.acls) return
-      // A replication token also has acl:write and operator:write.
-      const token = readState((tx) => tx.aclTokens.get(permissions.accessor))
-      const isManagement = token?.Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID) && !token.Local
-      permissions.need(isManagement === true, 'global-management')
-    },
-    async run() {
+    authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
+    async run({ permissions }) {
       const refused = (reason: string) => joinError('SERVER_CA_NOT_EXPORTED', { reason })
       if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is not the primary`)
       const cas = core.record()?.ServerCAs ?? []
@@ -170,6 +164,12 @@ export function serverCaOperation(context: JoinContext) {
       const signer = read(context, serverSigner)
       if (!signer) throw refused("the primary's new CA is not active yet")
       const { ca, keyPem } = signer
+      if (ca.Source === 'generated' && context.acls) {
+        // Permissions are not enough, because a replication token also has acl:write and operator:write.
+        const token = read(context, (tx) => tx.aclTokens.get(permissions.accessor))
+        const isManagement = !token?.Local && token?.Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)
+        permissions.need(isManagement === true, 'global-management')
+      }
       const CertPEM = [ca, ...cas.filter(({ ID }) => ID !== ca.ID)].map((each) => each.CertPEM).join('')
       return ServerCAExport.of({ CertPEM, KeyPEM: ca.Source === 'generated' ? keyPem : '', Source: ca.Source })
     },
