@@ -8,7 +8,7 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Logger, messageOf } from '#base'
-import { choosePrimary, type NamedPrimary, storedPrimary } from '#federation'
+import { choosePrimary, type NamedPrimary, PENDING_PRIMARY, storedPrimary } from '#federation'
 import type { State } from '#state'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
@@ -51,6 +51,8 @@ export class EffectivePrimary {
   }
 
   get #isEdited(): boolean {
+    // Removing `primary_datacenter` in favor of an invitation names no other primary.
+    if (this.#configuredName === PENDING_PRIMARY) return false
     return this.#cached !== undefined && this.#cached.Configured !== this.#configuredName
   }
 

@@ -45,12 +45,13 @@ const MAX_CALLS_PER_TICK = 16
 interface CallLimits {
   readonly method: string
   readonly maxBodyBytes: number
+  readonly maxCalls?: number
 }
 
 /** The only RPC that a client agent may call before it has a certificate. */
 const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
 /** The only RPC that a joining datacenter may call before it has a certificate. */
-const JOINING_CALL_LIMITS: CallLimits = { method: REDEEM_METHOD, maxBodyBytes: MAX_REDEEM_BYTES }
+const JOINING_CALL_LIMITS: CallLimits = { method: REDEEM_METHOD, maxBodyBytes: MAX_REDEEM_BYTES, maxCalls: 1 }
 
 /**
  * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
@@ -108,11 +109,12 @@ export async function listen(
       !info.clientAgent &&
       (!certificatesIdentifyServers(options) || isServerCertificate(info.peerNames, config.domain, datacenter))
     const callerDatacenter = info.clientAgent ? undefined : datacenterOfCertificate(info.peerNames, config.domain)
-    const { maxBodyBytes } = only ?? {}
+    const { maxBodyBytes, maxCalls = Number.POSITIVE_INFINITY } = only ?? {}
+    let calls = 0
     serveRpcStream(
       stream,
       async ({ method, body, signal, remote: { address: remote } }) => {
-        if (only && method !== only.method) throw new UnknownMethodError(method, 'service')
+        if (only && (method !== only.method || ++calls > maxCalls)) throw new UnknownMethodError(method, 'service')
         const answer = async () => {
           await turns.wait(info.client)
           return endpoints.handle(method, body, { signal, remote, client: info.client, isServerOf, callerDatacenter })

@@ -23,8 +23,9 @@ export const command: Command = {
   name: 'federation join',
   help: `With -config-dir, writes the configuration directory of a new datacenter, to be loaded with \`hanse agent -config-dir\`. The server
 joins when it starts, which must be before the invitation expires. The directory contains the invitation, a CA, server certificate and
-gossip key that only this datacenter uses and, with ACLs, its local management token in ${MANAGEMENT_TOKEN_FILE}. Copy the directory to
-each further server. Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
+gossip key that only this datacenter uses and, with ACLs, its local management token in ${MANAGEMENT_TOKEN_FILE}. For several servers, pass
+their addresses as -additional-ipaddress, and copy the directory to each.
+Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
 
 Without -config-dir, the running datacenter at -http-addr redeems the invitation. This converts a secondary that joined with the
 federation secret, without downtime, or readmits a member whose certificate has expired. With ACLs, it needs a token with acl:write

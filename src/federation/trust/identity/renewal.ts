@@ -39,6 +39,9 @@ export const PENDING_RENEWAL = 'pending-renewal'
 export const RENEWAL_PREFIX = 'renewal/'
 /** Certificates get shorter as their CA nears its end, and must not be renewed in a loop. */
 const MIN_RENEWAL_INTERVAL_MS = 60_000
+/** Each renewal changes the record, which every datacenter replicates, so a member must not renew at will. */
+const MAX_RENEWALS_PER_HOUR = 30
+const HOUR_MS = 3_600_000
 const NO_SIGNER = 'the primary has no active CA of its own yet'
 const TASK = 'renewing the server certificate'
 
@@ -76,6 +79,11 @@ export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number
 
 /** The operation with which a secondary gets its next certificate. */
 export function renewOperation({ domain, acls }: JoinContext) {
+  let recent = { sinceMs: Number.NEGATIVE_INFINITY, counts: new Map<string, number>() }
+  const countsAt = (nowMs: number) => {
+    if (nowMs - recent.sinceMs >= HOUR_MS) recent = { sinceMs: nowMs, counts: new Map() }
+    return recent.counts
+  }
   return memberOperation({
     name: 'Federation.RenewCertificate',
     access: 'write',
@@ -83,8 +91,13 @@ export function renewOperation({ domain, acls }: JoinContext) {
     reply: RenewReply,
     async run({ state, clock, random }, args, { ID, Datacenter }) {
       const refused = (reason: string) => joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: Datacenter, reason })
+      const counts = countsAt(clock.nowMs())
+      const count = (by: number) => counts.set(ID, (counts.get(ID) ?? 0) + by)
+      if ((counts.get(ID) ?? 0) >= MAX_RENEWALS_PER_HOUR) throw refused('it has renewed too often within an hour')
       const publicKey = requestedKey(args.CSR, Datacenter)
-      const { value: signer } = await state.write((tx) => {
+      // A request counts from its start, so that parallel requests cannot pass the limit, and not at all if it fails.
+      count(1)
+      const written = state.write((tx) => {
         const trust = tx.federationTrust()
         const member = activeMember(trust, Datacenter)
         const signer = serverSigner(tx)
@@ -101,6 +114,8 @@ export function renewOperation({ domain, acls }: JoinContext) {
         }
         return signer
       })
+      written.catch(() => count(-1))
+      const { value: signer } = await written
       const order = { member: { ID, Datacenter }, domain, publicKey, wallMs: clock.wallMs(), random }
       return RenewReply.of({ CertPEM: issueServerCertificate(signer, order) })
     },

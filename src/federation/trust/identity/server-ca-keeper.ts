@@ -7,7 +7,8 @@
 import { activeMembers } from '#ca'
 import type { FederationTrust, RotationWait, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
-import { type JoinContext, read, recordProblem } from '../join/context.ts'
+import type { FederationProblem } from '../../status/status.ts'
+import { type JoinContext, problemOf, read, recordProblem } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
 import { runningRotation, unfinishedTargets } from '../rotation/rotation-record.ts'
 import type { WaitOptions } from '../waits.ts'
@@ -46,6 +47,15 @@ export function waitingToPresent({ core }: JoinContext, id: string, options?: Wa
   )
 }
 
+/** Returns why a staged CA is not active yet. A rotation reports that itself. */
+export function pendingCaProblems(context: JoinContext): readonly FederationProblem[] {
+  const trust = context.core.record()
+  const staged = context.core.isPrimary && !runningRotation(trust) ? stagedServerCa(trust) : undefined
+  return (staged ? waitingToTrust(context, staged.ID) : []).map(({ Datacenter: datacenter, Reason: reason }) =>
+    problemOf(joinError('SERVER_CA_PENDING', { datacenter, reason })),
+  )
+}
+
 export class ServerCaKeeper {
   readonly #context: JoinContext
   #last: Promise<unknown> = Promise.resolve()
@@ -59,6 +69,11 @@ export class ServerCaKeeper {
     const run = this.#last.then(() => this.#reconcile())
     this.#last = run.catch(() => undefined)
     return run
+  }
+
+  /** Clears the problem of a former primary, which no longer reads its files. */
+  forgetFiles(): Promise<void> {
+    return recordProblem(this.#context, TASK, undefined)
   }
 
   async #reconcile(): Promise<void> {

@@ -99,6 +99,9 @@ function outlookOf({ core, acls, caFiles }: JoinContext, compromised: boolean): 
     return { preventedBy, remaining }
   }
   const revokes = ['the CA that servers use between datacenters, and every certificate and invitation based on it']
-  const remaining = bySecret.length > 0 ? ['Export the federation secret again before another datacenter uses it.'] : []
+  const remaining = [
+    ...(bySecret.length > 0 ? ['Export the federation secret again before another datacenter uses it.'] : []),
+    ...(compromised ? ['Run `hanse federation members`, and evict any datacenter that you do not know.'] : []),
+  ]
   return { preventedBy, revokes, remaining }
 }

@@ -23,7 +23,7 @@ export async function settleMembers(context: JoinContext): Promise<void> {
 
 function hasSwitched({ core }: JoinContext, member: FederationMember): boolean {
   const hashes = member.CredentialHashes ?? []
-  if (hashes.length === 0 || (hashes.length === 1 && member.JoinedBy === 'invitation')) return false
+  if (hashes.length < 2 && !member.Converting) return false
   const reason = reasonToWait(core.view, member, ({ CredentialHash, CertificateMemberID }) =>
     CredentialHash === hashes.at(-1) && CertificateMemberID === member.ID ? undefined : 'has not switched',
   )
@@ -38,7 +38,8 @@ async function settle({ core }: JoinContext, { Datacenter, CredentialHashes }: F
     tx.updateFederationTrust((trust) =>
       withMember(trust, Datacenter, (member) => ({
         ...member,
-        JoinedBy: 'invitation',
+        JoinedBy: member.Converting ? 'invitation' : member.JoinedBy,
+        Converting: false,
         CredentialHashes: [current],
         Renewed: renewalId ?? member.Renewed,
       })),

@@ -121,11 +121,6 @@ export class WanIdentity {
     this.current()
   }
 
-  /** The issued certificate, if this server presents one. */
-  get issuedPem(): string | undefined {
-    return this.#stored?.issued?.certPem
-  }
-
   /** Whether the local CA may vouch for a DNS SAN. */
   isLocalName(name: string): boolean {
     const { datacenter, domain } = this.#options

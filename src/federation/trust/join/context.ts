@@ -1,7 +1,7 @@
 /**
  * What the components for invitations and server certificates share, and the problems that they report.
  */
-import { codeOf, HanseError, messageOf } from '#base'
+import { HanseError, messageOf } from '#base'
 import type { TlsIdentity } from '#net'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
@@ -28,6 +28,11 @@ export function read<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx)
   return core.dependencies.state.read(query).value
 }
 
+export function problemOf(error: unknown): FederationProblem {
+  const { code = 'INTERNAL', hint = 'see the log of the leader' } = error instanceof HanseError ? error : {}
+  return { Code: code, Message: messageOf(error).slice(0, MAX_MESSAGE_CHARACTERS), Hint: hint }
+}
+
 /**
  * Records why a leader task fails, or that it works again if `error` is undefined. The problem is stored, so that every
  * server shows it in the federation status. It is logged when it changes.
@@ -35,11 +40,7 @@ export function read<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx)
 export async function recordProblem(context: JoinContext, task: string, error: unknown): Promise<void> {
   const { state, log } = context.core.dependencies
   const name = PROBLEM_PREFIX + task
-  const problem: FederationProblem = {
-    Code: (error instanceof HanseError && codeOf(error)) || 'INTERNAL',
-    Message: messageOf(error).slice(0, MAX_MESSAGE_CHARACTERS),
-    Hint: (error instanceof HanseError && error.hint) || 'see the log of the leader',
-  }
+  const problem = problemOf(error)
   const text = error === undefined ? undefined : JSON.stringify(problem)
   if (read(context, (tx) => tx.trustSecrets.get(name)) === text) return
   if (text !== undefined) log.warn(`${task} failed`, { error: problem.Message, hint: problem.Hint })

@@ -81,6 +81,12 @@ export const joinError = errorTable({
       `Cannot use "${source}" as the CA of the servers: ${reason}`,
     hint: () => 'correct the files of federation.server_ca; until then, the current CA stays in use',
   },
+  SERVER_CA_PENDING: {
+    status: 500,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot activate the new CA of the servers yet: it waits for datacenter "${datacenter}", because ${reason}`,
+    hint: () => 'bring that datacenter back, upgrade it, or evict it; until then, the current CA stays in use',
+  },
   SERVER_CA_NOT_EXPORTED: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot export the CA of the servers: ${reason}`,

@@ -5,7 +5,7 @@ import type { TlsIdentity } from '#net'
 import type { FederationProblem } from '../../status/status.ts'
 import { renewalReconciler, renewOperation } from '../identity/renewal.ts'
 import { ServerCaFiles } from '../identity/server-ca-files.ts'
-import { ServerCaKeeper } from '../identity/server-ca-keeper.ts'
+import { pendingCaProblems, ServerCaKeeper } from '../identity/server-ca-keeper.ts'
 import { serverCaRotation } from '../identity/server-ca-rotation.ts'
 import { settleMembers } from '../identity/settlement.ts'
 import { WAN_IDENTITY } from '../identity/stored-identity.ts'
@@ -83,6 +83,7 @@ export class InvitationService {
     core.addReconciler('leader', 'renew the server certificate', renewalReconciler(context, renew))
     core.addReconciler('primary', 'withdraw the old credentials of members', () => settleMembers(context))
     const keep = core.addReconciler('primary', 'update the CAs of the servers', () => keeper.reconcile())
+    core.addReconciler('secondary', 'update the federation status', () => keeper.forgetFiles())
     if (context.caFiles) poll('primary', keep)
     const join = core.addReconciler('leader', 'join the federation', (signal) =>
       joiner.joinWithFile(invitationFile, signal),
@@ -92,6 +93,6 @@ export class InvitationService {
 
   /** Returns the problems for the federation status. */
   problems(): readonly FederationProblem[] {
-    return read(this.#context, recordedProblems)
+    return [...read(this.#context, recordedProblems), ...pendingCaProblems(this.#context)]
   }
 }

@@ -111,10 +111,11 @@ function admittedMember(
     before ?? FederationMember.of({ Datacenter: datacenter, Status: 'active', JoinedBy: 'invitation', JoinedAt })
   // A new ID revokes the certificates of an earlier invitation. A member that is being converted keeps its ID and
   // `JoinedBy` until its servers have switched (settlement.ts), so that its current certificate works until then.
-  const keepsId = before !== undefined && !before.CredentialHashes?.length
+  const Converting = member.JoinedBy !== 'invitation'
   return {
     ...member,
-    ID: keepsId ? before.ID : ID,
+    ID: Converting && !member.Converting ? member.ID : ID,
+    Converting,
     Absent: false,
     // A former primary has held more than the federation secret contains.
     HeldSecret: member.HeldSecret || member.JoinedBy === 'founder',

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import { createPublicKey } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import { credentialHash, Metrics, silentLogger, systemClock, systemRandom } from '#base'
+import { activeMember, withMember } from '#ca'
+import { FederationTrust, RedeemRequest } from '#codec'
+import { State } from '#state'
+import { openMemory } from '#store'
+import { peerRefusal } from '../identity/peer-check.ts'
+import { isRenewalDue } from '../identity/renewal.ts'
+import { activateServerCa, generateServerCa, stageServerCa } from '../identity/server-cas.ts'
+import { DAY_MS, issueServerCertificate, newServerKey } from '../identity/server-certificates.ts'
+import { putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
+import { redeemInvitation, storeInvitation } from './invitations.ts'
+
+const NOW_MS = Date.now()
+const MINUTE_MS = 60_000
+
+async function primary(t: TestContext) {
+  const engine = await openMemory()
+  const dependencies = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
+  const state = await State.open({ engine, ...dependencies, datacenter: 'dc1', indexFloor: 0 })
+  t.after(() => state.close().then(() => engine.close()))
+  await state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary: 'dc1' })))
+  const record = () => state.read((tx) => tx.federationTrust()).value ?? FederationTrust.of()
+  const invite = (id: string, createdAtMs = NOW_MS) => {
+    const times = { createdAtMs, expiresAtMs: createdAtMs + 15 * MINUTE_MS }
+    const invitation = { datacenter: 'dc2', secretHash: credentialHash('secret'), prefixes: null, ...times }
+    return state.write((tx) => storeInvitation(tx, id, invitation))
+  }
+  const redeem = async (InvitationID: string, keyPem: string, { credential = 'c', wallMs = NOW_MS } = {}) => {
+    const fields = { Member: 'dc2', InvitationID, Secret: 'secret', CredentialHash: credentialHash(credential) }
+    const sources = { publicKey: createPublicKey(keyPem), wallMs, random: systemRandom }
+    return (await state.write((tx) => redeemInvitation(tx, RedeemRequest.of(fields), sources))).value
+  }
+  const evict = () => {
+    const ended = { Status: 'evicted', EndedAt: new Date(NOW_MS + 1).toISOString() }
+    return state.write((tx) =>
+      tx.updateFederationTrust((all) => withMember(all, 'dc2', (one) => ({ ...one, ...ended }))),
+    )
+  }
+  return { state, record, invite, redeem, evict }
+}
+
+test('a redemption can be repeated with the same key and credential, and in no other way', async (t) => {
+  const { record, invite, redeem } = await primary(t)
+  await invite('one')
+  const key = newServerKey()
+  const outcomes = await Promise.allSettled([redeem('one', key), redeem('one', newServerKey())])
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  )
+  const before = record()
+  const again = await redeem('one', key, { wallMs: NOW_MS + 60 * MINUTE_MS })
+  assert.equal(again.ID, activeMember(before, 'dc2')?.ID)
+  await assert.rejects(redeem('one', key, { credential: 'other' }), /already been used/)
+  await assert.rejects(redeem('one', key, { wallMs: NOW_MS + 2 * DAY_MS }), /already been used/)
+  assert.deepEqual(record(), before)
+})
+
+test('an eviction voids used and unused invitations, and a later invitation revives no certificate', async (t) => {
+  const { record, invite, redeem, evict } = await primary(t)
+  const key = newServerKey()
+  await invite('used')
+  const { ID } = await redeem('used', key)
+  await invite('unused')
+  await evict()
+  await assert.rejects(redeem('used', key), /already been used/)
+  await assert.rejects(redeem('unused', key), /was evicted since it was invited/)
+  await invite('later', NOW_MS + 2)
+  const current = await redeem('later', newServerKey(), { credential: 'new' })
+  const refusal = (memberId: string, datacenters = ['dc2'], notAfterMs = NOW_MS + 1) =>
+    peerRefusal(record(), { datacenters, memberId, notAfterMs }, 'generated', NOW_MS)
+  assert.equal(refusal(current.ID), undefined)
+  assert.match(refusal(ID) ?? '', /does not belong to the current member "dc2"/)
+  assert.match(refusal(current.ID, ['dc2', 'dc1']) ?? '', /more than one datacenter/)
+  assert.match(refusal(current.ID, ['dc2'], NOW_MS) ?? '', /has expired/)
+})
+
+test('a certificate is renewed after 10 of its 30 days, or when a later CA becomes active', async (t) => {
+  const { state, invite, redeem } = await primary(t)
+  const keyPem = newServerKey()
+  await invite('one')
+  const member = await redeem('one', keyPem)
+  const sources = { clock: systemClock, random: systemRandom }
+  const [first, second] = [generateServerCa(sources), generateServerCa(sources)]
+  const order = { member, domain: 'consul', publicKey: createPublicKey(keyPem), wallMs: NOW_MS, random: systemRandom }
+  const certPem = issueServerCertificate(first, order)
+  await state.write((tx) => {
+    stageServerCa(tx, first, '')
+    activateServerCa(tx, first.id, false)
+    stageServerCa(tx, second, '')
+    putJsonSecret(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: NOW_MS })
+  })
+  const isDueAfter = (days: number) => state.read((tx) => isRenewalDue(tx, 'dc2', NOW_MS + days * DAY_MS)).value
+  assert.deepEqual([0, 9.9, 10.1].map(isDueAfter), [false, false, true])
+  await state.write((tx) => activateServerCa(tx, second.id, false))
+  assert.equal(isDueAfter(0), true)
+})
