@@ -292,6 +292,22 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Lists the members, the rotation and the protections (`hanse federation members`). Only the primary has the reports of the members.',
       'operator:read',
     ],
+    'PUT /v1/federation/invitation': [
+      'Returns an `Invitation` for `Datacenter`, with optional `TTL` and `ConfigWritePrefixes` (`hanse federation invite`).',
+      'acl:write and operator:write',
+    ],
+    'PUT /v1/federation/join': [
+      'Makes this datacenter redeem `Invitation` (`hanse federation join`).',
+      'acl:write and operator:write',
+    ],
+    'PUT /v1/federation/grant': [
+      'Replaces the `ConfigWritePrefixes` of the invited `Datacenter` (`hanse federation grant`).',
+      'acl:write and operator:write',
+    ],
+    'GET /v1/federation/server-ca': [
+      'In the primary: returns the CA for the federation secret, with its key if the primary has generated it. `Source` is `tls` until that CA is replaced.',
+      'operator:read; a global management token for the key',
+    ],
     'PUT /v1/federation/evict': ['Evicts `Datacenter` (`hanse federation evict`).', 'acl:write and operator:write'],
     'PUT /v1/federation/leave': [
       'Retires `Datacenter`, by default the local one (`hanse federation leave`).',

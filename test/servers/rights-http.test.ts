@@ -323,6 +323,25 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'GET /v1/internal/ui/gateway-intentions/': { needs: [exit('read'), intentions('read')], path: 'exit' },
   'GET /v1/federation/members': { needs: [operator('read')], shows: /Members/ },
+  'PUT /v1/federation/invitation': {
+    needs: [acl('write'), operator('write')],
+    body: { Datacenter: 'dc9' },
+    shows: /not federated/,
+    status: 400,
+  },
+  'PUT /v1/federation/grant': {
+    needs: [acl('write'), operator('write')],
+    body: { Datacenter: 'dc9' },
+    shows: /not federated/,
+    status: 400,
+  },
+  'PUT /v1/federation/join': {
+    needs: [acl('write'), operator('write')],
+    body: { Invitation: 'none' },
+    shows: /Cannot read invitation/,
+    status: 400,
+  },
+  'GET /v1/federation/server-ca': { needs: [operator('read')], shows: /Source/ },
   'PUT /v1/federation/evict': {
     needs: [acl('write'), operator('write')],
     body: { Datacenter: 'dc9' },

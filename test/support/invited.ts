@@ -3,6 +3,8 @@
  */
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { messageOf } from '#base'
 import { parseInvitation } from '#federation'
 import { type Datacenter, type DatacenterOptions, newCa, newGossipKey } from './datacenter.ts'
 import { eventually } from './eventually.ts'
@@ -78,4 +80,37 @@ export async function startInvited(bed: TestBed, primary: Datacenter, options: I
   datacenter.startGateway(await bed.address())
   await eventually(`${primary.name} reads ${datacenter.name}`, () => primary.reads(datacenter.name))
   return datacenter
+}
+
+export interface ListedMember {
+  readonly ID: string
+  readonly Datacenter: string
+  readonly Status: string
+  readonly JoinedBy: string
+  readonly ConfigWritePrefixes: readonly string[]
+}
+
+/** Returns the entry of an active member, as a datacenter lists it. */
+export async function memberOf(asked: Datacenter, name: string): Promise<ListedMember> {
+  const { Members } = (await asked.client.json('GET', '/v1/federation/members')) as { Members: ListedMember[] }
+  const member = Members.find(({ Datacenter, Status }) => Datacenter === name && Status === 'active')
+  if (!member) throw new Error(`${asked.name} does not list ${name}`)
+  return member
+}
+
+/** Repeats each call. @returns a function that stops the calls, and returns the errors of those that failed */
+export function callContinuously(calls: readonly (() => Promise<unknown>)[]): () => Promise<readonly string[]> {
+  const failures: string[] = []
+  let isRunning = true
+  const loops = calls.map(async (call) => {
+    while (isRunning && failures.length < 10) {
+      await call().catch((error: unknown) => failures.push(`${new Date().toISOString()} ${messageOf(error)}`))
+      await delay(20)
+    }
+  })
+  return async () => {
+    isRunning = false
+    await Promise.all(loops)
+    return failures
+  }
 }
