@@ -38,7 +38,7 @@ export function stagesRootChanges({ trust, files }: CAStepContext): boolean {
 
 /** Whether a rotation has begun whose root is not active yet. */
 export function isRotating({ staging }: CACore): boolean {
-  return (staging.rotation?.oldKeys.length ?? 0) > 0
+  return staging.rotation !== undefined && !staging.rotation.isDone
 }
 
 /** Whether a rotation is in progress, and this root has a key that did not exist before the rotation. */
@@ -159,7 +159,7 @@ function activate<S extends CACore>(state: S, signer: Signer, context: CAStepCon
   const { settings, shown } = state.configuration
   const options = { crossSigns: canCrossSign(state), leafTtlMs: settings.leafTtlMs }
   const isDone = rotation && isRotationRoot(state, signer.certPem)
-  const staging = isDone ? { ...state.staging, rotation: { ...rotation, oldKeys: [] } } : state.staging
+  const staging = isDone ? { ...state.staging, rotation: { ...rotation, isDone: true } } : state.staging
   // The configuration must not show a root that the operator supplied earlier as if it were still the active one.
   const { RootCert, ...others } = shown.Config ?? {}
   const isStale = typeof RootCert === 'string' && keyHashOf(RootCert) !== keyHashOf(signer.certPem)
@@ -192,7 +192,9 @@ export function advanceRotation<S extends CACore>(state: S, request: RotationReq
   const known = state.staging.rotation
   if (!state.authority) return { state, effects: [] }
   if (known?.id === id && !isRotating(state)) {
-    const dropped = step === 'retire' && compromised ? retiredRoots(state) : []
+    // The rotation's own root may have been rotated out too by now, and is still in use.
+    const old = retiredRoots(state).filter(({ RootCert }) => known.oldKeys.includes(keyHashOf(RootCert)))
+    const dropped = step === 'retire' && compromised ? old : []
     if (dropped.length === 0) return { state, effects: [] }
     const next = withoutRoots(state, dropped, context.nowMs)
     return { state: next, effects: [storeEffect(next), ...dropEffects(state, dropped, context)] }
@@ -200,7 +202,10 @@ export function advanceRotation<S extends CACore>(state: S, request: RotationReq
   const isReleased = step !== 'distribute'
   if (known?.id === id && (known.isReleased || !isReleased)) return { state, effects: [] }
   const oldKeys = known?.id === id ? known.oldKeys : state.roots.map(({ RootCert }) => keyHashOf(RootCert))
-  const next = { ...state, staging: { ...state.staging, rotation: { id, compromised, isReleased, oldKeys } } }
+  const next = {
+    ...state,
+    staging: { ...state.staging, rotation: { id, compromised, isReleased, isDone: false, oldKeys } },
+  }
   return { state: next, effects: [storeEffect(next)] }
 }
 

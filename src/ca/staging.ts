@@ -26,6 +26,8 @@ export interface RootRotation {
   readonly compromised: boolean
   /** Whether the new root may sign, once it is trusted. */
   readonly isReleased: boolean
+  /** Whether the new root has become the active one. */
+  readonly isDone: boolean
   /** The hashes of the public keys of all roots that existed when the rotation began. */
   readonly oldKeys: readonly string[]
 }
