@@ -101,6 +101,7 @@ export {
   createCertificateAuthority,
   type PemPair,
 } from './x509/x509.ts'
+export { asTrustAnchor } from './x509/x509-anchor.ts'
 export { distinguishedName, EMPTY_NAME } from './x509/x509-build.ts'
 export { checkTlsIdentity } from './x509/x509-check.ts'
 export { chainProblem, maxPathLength } from './x509/x509-constraints.ts'

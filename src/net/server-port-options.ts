@@ -47,8 +47,8 @@ export interface ServerPortHandlers {
 export interface ClientAgents {
   /** Returns the PEM roots of the CA that signs client agent certificates. Called for every TLS connection. */
   readonly caPem: () => string
-  /** Whether a client agent may connect, given the URI SANs of its verified certificate. */
-  readonly admits: (uris: readonly string[]) => boolean
+  /** Whether a client agent may connect, given the URI SANs and the issuer of its verified certificate. */
+  readonly admits: (uris: readonly string[], issuer: string) => boolean
   /** Serves an agent that has no certificate yet. The stream is closed after a fixed timeout, even if it is active. */
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
 }

@@ -408,7 +408,7 @@ export class ServerPort {
     const { clientAgents } = this.#options
     const issuer = socket.getPeerX509Certificate()?.issuer
     const clientAgent = clientAgents !== undefined && socket.authorized && isSignedByMeshCa(issuer, meshRoots)
-    if (clientAgent && !clientAgents.admits(info.peerUris)) {
+    if (clientAgent && !clientAgents.admits(info.peerUris, issuer ?? '')) {
       this.#refuse(socket, 'client certificate is not for a client agent', info.peerUris.join(', '))
       return
     }

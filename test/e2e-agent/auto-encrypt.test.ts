@@ -12,6 +12,7 @@ import { after, before, test } from 'node:test'
 import type { ConnectionOptions } from 'node:tls'
 import { createCertificate, createCertificateAuthority, createCertificateRequest, type RequestOptions } from '#codec'
 import { call, openTls, type Value } from '../support/auto-encrypt.ts'
+import { CompanyPki } from '../support/company-ca.ts'
 import { eventually } from '../support/eventually.ts'
 import { type Reply, ServerProcess, type Settings, temporaryDirectory } from './server-process.ts'
 
@@ -216,4 +217,13 @@ test('without auto_encrypt.allow_tls, a server rejects clients without a certifi
   } finally {
     await other.stop()
   }
+})
+
+test("an agent connects with a certificate under a root that is an intermediate of a company's PKI", async () => {
+  const { certPem, keyPem: PrivateKey } = new CompanyPki().meshCa()
+  const Config = { RootCert: certPem, PrivateKey }
+  await put('/v1/connect/ca/configuration', { Provider: 'consul', Config, ForceWithoutCrossSigning: true })
+  const cert = String(field((await sign(request({}))).reply, 'IssuedCert', 'CertPEM'))
+  assert.match(JSON.stringify(await callWith({ cert, key: keyPem })), /"reply"/)
+  assert.match((await callWith({ cert, key: keyPem }, 'Status.RaftStats')).error ?? 'answered', /only servers/)
 })

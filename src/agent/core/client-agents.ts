@@ -5,11 +5,12 @@
  * The mesh CA also signs service certificates, in every datacenter, so a valid signature is not enough. Only the SPIFFE
  * ID identifies a certificate as belonging to a client agent of this datacenter.
  */
-import { caError, parseSpiffeId, trustDomainOf } from '#ca'
-import { certificatesFromPem } from '#codec'
+import { IdentityMemo } from '#base'
+import { activeMember, caError, parseSpiffeId, subjectOf, trustDomainOf } from '#ca'
+import { asTrustAnchor, certificatesFromPem } from '#codec'
 import type { AutoEncryptPort } from '#endpoints'
 import type { ClientAgents } from '#net'
-import type { State } from '#state'
+import type { ReadTx, State } from '#state'
 import type { CoreOptions } from './options.ts'
 
 /**
@@ -23,11 +24,35 @@ export function clientAgentVerificationOf(
 ): ClientAgents | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   const stored = () => state()?.read((tx) => tx.caRoots()).value
+  const caPems = new IdentityMemo<string>()
   return {
     serve,
-    caPem: () => (stored()?.Roots ?? []).map(({ RootCert }) => RootCert).join(''),
-    admits: ([uri = '']) => isClientAgent(uri, trustDomainOf(stored()?.ClusterID ?? ''), config.datacenter),
+    caPem() {
+      const roots = stored()?.Roots
+      return roots ? caPems.get([roots], () => roots.map(({ RootCert }) => withTrustSettings(RootCert)).join('')) : ''
+    },
+    admits: ([uri = ''], issuer) =>
+      isClientAgent(uri, trustDomainOf(stored()?.ClusterID ?? ''), config.datacenter) &&
+      state()?.read((tx) => isAcceptedIssuer(tx, config.datacenter, issuer)).value === true,
   }
+}
+
+/** The port reads a root's subject from the ordinary PEM block, and OpenSSL keeps the first block of a certificate. */
+function withTrustSettings(rootPem: string): string {
+  const anchor = asTrustAnchor(rootPem)
+  return anchor === rootPem ? rootPem : anchor + rootPem
+}
+
+/**
+ * Once the binding is enforced, another datacenter's named intermediate cannot vouch for a client agent of this one.
+ * Certificates from before the binding stay valid, because an agent needs its certificate to request the next one.
+ */
+function isAcceptedIssuer(tx: ReadTx, datacenter: string, issuer: string): boolean {
+  const trust = tx.federationTrust()
+  const member = activeMember(trust, datacenter)
+  if (trust?.IssuerBinding !== 'enforced' || !member || issuer === '') return true
+  if (member.Issuers?.some(({ Subject }) => Subject === issuer)) return true
+  return (tx.caRoots()?.Roots ?? []).some(({ RootCert }) => subjectOf(RootCert) === issuer)
 }
 
 function isClientAgent(uri: string, trustDomain: string, datacenter: string): boolean {

@@ -8,6 +8,8 @@
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */
+
+import { asTrustAnchor } from '#codec'
 import type { SidecarConfig } from '#mesh'
 import { LimitedLog, sameIdentity, type TlsIdentity } from '#net'
 import { allApplied } from '../all-applied.ts'
@@ -16,7 +18,6 @@ import type { SidecarDependencies } from './dependencies.ts'
 import { ExposedListeners } from './exposed.ts'
 import { HANDSHAKE_LIMITS, type HandshakeLimits, Inbound } from './inbound.ts'
 import { Outbound } from './outbound.ts'
-import { asTrustAnchor } from './trust-anchor.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
 type Direction = keyof SidecarConfig['TLS']
