@@ -112,6 +112,23 @@ test('after a root rotation all leafs are renewed within 30 seconds, with jitter
   assert.ok((leafsWakeAtMs(agent.state) ?? 0) > from + HOUR_MS)
 })
 
+test('while issuers are bound, leaves are renewed one after the other, below the default rate limit', () => {
+  const agent = new Agent()
+  for (let count = 0; count < 100; count++) {
+    agent.want(`service-${count}`)
+    agent.answer()
+    agent.all.clock.advance(25)
+  }
+  agent.all.configure('dc1', configured({ PrivateKeyBits: 384 }))
+  agent.input({ kind: 'roots', roots: agent.all.primary.roots, isPrompt: true })
+  let tookMs = 0
+  for (let count = 0; count < 100; count++) {
+    tookMs += agent.next()
+    assert.deepEqual([agent.pending.length, agent.answer()], [1, 0])
+  }
+  assert.ok(tookMs <= 2_500, `${tookMs} ms`)
+})
+
 test('a leaf signed by a root that was just rotated out is requested again', () => {
   const agent = new Agent()
   const uri = agent.want('web')

@@ -4,12 +4,20 @@
  */
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
-import { CAConfiguration, createCertificateRequest, type IssuedCert, splitPem, summarizeCertificate } from '#codec'
+import {
+  CAConfiguration,
+  createCertificateRequest,
+  FederationTrust,
+  type IssuedCert,
+  splitPem,
+  summarizeCertificate,
+} from '#codec'
 import { type CAEffect, type CAStepContext, rootsResponse, type Step, type StoredCA } from '../authority.ts'
 import { keyPem } from '../certificates.ts'
 import { DEFAULT_CONFIGURATION, type KeySpec } from '../configuration.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from '../names.ts'
 import { newPrimaryCA, type PrimaryCA, type PrimaryInput, stepPrimary } from '../primary.ts'
+import type { IntermediateCaller } from '../primary-issuers.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, stepSecondary } from '../secondary.ts'
 
 const CLUSTER_ID = '66679aad-6740-68de-6eb4-3b50d0fc5ad2'
@@ -45,6 +53,8 @@ export class Authorities {
   readonly log: string[] = []
   /** If not empty, secondaries cannot reach the primary and get this error. */
   refusal = ''
+  /** The trust record, which all datacenters see at once, the members' reports, and the operator's files. */
+  federation: Pick<CAStepContext, 'trust' | 'members' | 'files'> = {}
   #requests = 0
   readonly #replies = new Map<number, IssuedCert | string | true | HanseError>()
 
@@ -57,7 +67,7 @@ export class Authorities {
   }
 
   get moment(): CAStepContext {
-    return { nowMs: this.clock.wallMs(), random: this.random }
+    return { nowMs: this.clock.wallMs(), random: this.random, ...this.federation }
   }
 
   /** Starts the primary and delivers its roots to the secondaries. */
@@ -105,6 +115,11 @@ export class Authorities {
     else if (effect.kind === 'make-key') send({ kind: 'key', key: makeKey(effect.key) })
     else if (effect.kind === 'reply') this.#replies.set(effect.requestId, effect.ok ? effect.value : effect.error)
     else if (effect.kind === 'sign-intermediate') this.#signIntermediate(name, effect.csr)
+    else this.changeTrust(effect.change)
+  }
+
+  changeTrust(change: (trust: FederationTrust) => FederationTrust): void {
+    this.federation = { ...this.federation, trust: change(this.federation.trust ?? FederationTrust.of()) }
   }
 
   #signIntermediate(name: string, csr: string): void {
@@ -112,7 +127,10 @@ export class Authorities {
       this.inSecondary(name, { kind: 'intermediate-refused', reason: this.refusal })
       return
     }
-    this.inSecondary(name, { kind: 'intermediate', pem: this.intermediate(csr) })
+    this.inSecondary(name, {
+      kind: 'intermediate',
+      pem: this.intermediate(csr, { datacenter: name, acceptsName: true }),
+    })
   }
 
   /**
@@ -120,8 +138,8 @@ export class Authorities {
    *
    * @returns PEM
    */
-  intermediate(csr: string): string {
-    const result = this.#request((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr }))
+  intermediate(csr: string, caller?: IntermediateCaller): string {
+    const result = this.#request((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr, caller }))
     if (typeof result !== 'string') throw result
     return result
   }

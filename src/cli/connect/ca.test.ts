@@ -36,7 +36,7 @@ test('connect ca set-config sends the file and the force flag', async () => {
   const args = ['connect', 'ca', 'set-config', '-force-without-cross-signing', '-config-file', '-']
   const ran = await runCommand(args, { answers, stdin: Readable.from([hcl]) })
   assert.equal(ran.both, 'Configuration updated!\n')
-  assert.deepEqual(JSON.parse(ran.asked[0]?.body ?? ''), {
+  assert.deepEqual(JSON.parse(ran.asked.find(({ line }) => line.startsWith('PUT'))?.body ?? ''), {
     Provider: 'consul',
     Config: { LeafCertTTL: '24h' },
     ForceWithoutCrossSigning: true,

@@ -39,7 +39,7 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   root: {
     title: 'Mesh root certificate',
     hint: ({ primaryDatacenter }) =>
-      `rotate the root in datacenter "${primaryDatacenter}": change "PrivateKeyType" or "PrivateKeyBits" in the CA configuration, then run: hanse connect ca set-config -config-file FILE`,
+      `rotate the root in datacenter "${primaryDatacenter}": change "PrivateKeyType" or "PrivateKeyBits" in the CA configuration, then run: hanse connect ca set-config -config-file FILE. If the root comes from "connect.ca_cert_file", renew that certificate instead`,
   },
   intermediate: {
     title: 'Mesh intermediate certificate',

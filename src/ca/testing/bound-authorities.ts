@@ -1,0 +1,74 @@
+/**
+ * Test fixture: the CAs of a federation that has a trust record. The test plays the members' reports, and releases
+ * issuers.
+ */
+import { X509Certificate } from 'node:crypto'
+import { createCertificateRequest, FederationMember, FederationTrust } from '#codec'
+import type { MemberFacts } from '../authority.ts'
+import { issuersOf } from '../issuers.ts'
+import { trustDomainOf } from '../names.ts'
+import type { RotationRequest } from '../primary-staging.ts'
+import { Authorities, makeKey } from './fixture.ts'
+
+export class BoundAuthorities extends Authorities {
+  trusting: ReturnType<MemberFacts['trustOf']> = 'some'
+  using: ReturnType<MemberFacts['useOf']> = 'no'
+
+  /** @param others - further members, which have no CA in the fixture */
+  constructor(IssuerBinding: string, others: readonly string[] = []) {
+    super(['dc2'])
+    const Members = ['dc1', 'dc2', ...others].map((Datacenter) => FederationMember.of({ Datacenter, Status: 'active' }))
+    this.federation = {
+      trust: FederationTrust.of({ Primary: 'dc1', Members, IssuerBinding }),
+      members: {
+        trustOf: () => this.trusting,
+        useOf: () => this.using,
+        keyIdsInUse: () => [],
+        registered: (trust) => trust,
+      },
+    }
+    this.start()
+    this.settle()
+  }
+
+  /** Lets all CAs take every step that is due. */
+  settle(): void {
+    for (let round = 0; round < 5; round++) {
+      this.inPrimary({ kind: 'tick' })
+      this.deliverRoots('dc2')
+      this.inSecondary('dc2', { kind: 'tick' })
+    }
+  }
+
+  rotate(step: RotationRequest['step'], id = 'r1', compromised = false): void {
+    this.inPrimary({ kind: 'rotation', rotation: { step, id, compromised } })
+    this.settle()
+  }
+
+  releaseIssuers(): void {
+    this.changeTrust((trust) => ({
+      ...trust,
+      Members: (trust.Members ?? []).map((member) => ({
+        ...member,
+        Issuers: (member.Issuers ?? []).map((issuer) => ({ ...issuer, Released: true })),
+      })),
+    }))
+    this.settle()
+  }
+
+  /** Returns the issuer of a new leaf. */
+  signer(name: string): string {
+    return new X509Certificate(this.leaf(name, 'web').certificate.CertPEM).issuer ?? ''
+  }
+
+  subjects(name: string): string[] {
+    return issuersOf(this.federation.trust, name).map(({ Subject }) => Subject)
+  }
+
+  /** Requests an intermediate as a server of this datacenter. @returns the intermediate's subject */
+  request(datacenter: string | undefined, acceptsName = true): string {
+    const uris = [`spiffe://${trustDomainOf(this.primary.clusterId)}`]
+    const csr = createCertificateRequest({ key: makeKey({ type: 'ec', bits: 256 }), uris, authority: true })
+    return new X509Certificate(this.intermediate(csr, { datacenter, acceptsName })).subject ?? ''
+  }
+}
