@@ -140,7 +140,9 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   const first = company.meshCa()
   mount(first)
   for (const name of ['tls.crt', 'tls.key']) symlinkSync(join('..data', name), join(secret, name))
-  const files = { ca_cert_file: join(secret, 'tls.crt'), ca_key_file: join(secret, 'tls.key') }
+  const documented = new Page('docs/trust/own-pki.md').rest.find(({ text }) => text.startsWith('connect {'))?.text ?? ''
+  const settings = [...documented.matchAll(/(\w+) += "\/etc\/hanse\/(.+)"/g)]
+  const files = Object.fromEntries(settings.map(([, name = '', path = '']) => [name, join(bed.root, path)]))
   const connect = { enabled: true, enable_mesh_gateway_wan_federation: true, ...files }
   const isActive = async ({ certPem }: PemPair) => {
     for (const where of [dc1, dc2]) {

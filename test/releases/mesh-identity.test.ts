@@ -10,6 +10,7 @@ import { IndexedCARoots } from '#codec'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { LONG } from '../support/long.ts'
 import { RELEASES, unpackRelease } from './released.ts'
 
 const bed = new TestBed()
@@ -53,7 +54,7 @@ after(() => bed.stop())
 
 test('secondaries of earlier releases accept a named intermediate, and follow a rotation', async () => {
   const secondaries: Datacenter[] = []
-  for (const release of RELEASES) {
+  for (const release of LONG ? RELEASES : RELEASES.slice(-1)) {
     const serverProgram = unpackRelease(release, bed.root)
     secondaries.push(await bed.make({ name: `dc-${release}`, serverProgram, primaryGateways: [primaryGateway] }))
     secondaries.at(-1)?.startServer()
