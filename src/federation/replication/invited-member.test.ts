@@ -33,10 +33,14 @@ function operationOf(name: string): AnyOperation {
   return allOperations.find((each) => each.name === name) ?? assert.fail(name)
 }
 
-/** Builds an operation's arguments from their JSON form. `Entry` is a decoded config entry. */
-function argsOf({ args }: AnyOperation, { Entry, ...json }: { readonly Entry?: ConfigEntry }): never {
+/** Builds an operation's arguments from their JSON form. Arguments with a config entry are already decoded. */
+function argsOf({ args }: AnyOperation, given: { readonly Entry?: ConfigEntry }): never {
+  const { Entry, ...json } = given
   const parsed = parseGoJson(JSON.stringify(json, (key, value) => (key === 'Hash' ? undefined : value)))
-  return { ...args.fromJson(parsed, '', { unknownKeys: 'skip' }), ...(Entry !== undefined && { Kind: Entry.Kind, Entry }) } as never
+  return {
+    ...args.fromJson(parsed, '', { unknownKeys: 'skip' }),
+    ...(Entry !== undefined && { ...given, Kind: Entry.Kind }),
+  } as never
 }
 
 /** Makes a call as a client of a datacenter's HTTP API does. */
