@@ -159,15 +159,35 @@ test('rotate -compromised revokes privileged tokens everywhere, and lists the re
   assert.deepEqual(await json(dc2, management, 'GET', '/v1/acl/auth-methods'), [])
   assert.ok((await isValid(dc2, ordinary.SecretID)) && !(await problemsOf(dc2)).includes('TOKENS_EXPOSED'))
 
-  const later = await newToken(dc1, management, {})
-  await json(dc1, management, 'PUT', '/v1/federation/exposed', { DeleteTokens: true })
-  assert.ok((await isValid(dc1, later.SecretID)) && !(await problemsOf(dc1)).includes('TOKENS_EXPOSED'))
+  const inDc3 = '/v1/federation/exposed?dc=dc3'
+  const later = await json<Token>(dc1, management, 'PUT', '/v1/acl/token?dc=dc3', { Local: true })
+  assert.equal((await json<{ Tokens: Token[] }>(dc1, management, 'GET', inDc3)).Tokens.length, 2)
+  assert.deepEqual((await json<{ Tokens: Token[] }>(dc1, management, 'PUT', inDc3, { DeleteTokens: true })).Tokens, [])
+  assert.ok(await isValid(dc3, later.SecretID))
   assert.deepEqual(page.rest, [])
+})
+
+test('a converted datacenter replaces the secrets that it has stored with hashes', async () => {
+  const secrets = async () => {
+    const tokens = await json<(Token & { Local: boolean })[]>(dc1, management, 'GET', '/v1/acl/tokens?dc=dc2')
+    return new Set(tokens.filter(({ Local }) => !Local).map(({ SecretID }) => SecretID))
+  }
+  assert.ok((await secrets()).has(management))
+  const { Invitation } = await json<{ Invitation: string }>(dc1, management, 'PUT', '/v1/federation/invitation', {
+    Datacenter: 'dc2',
+  })
+  assert.equal((await request(dc2, management, 'PUT', '/v1/federation/join', { Invitation })).status, 200)
+  await eventually('dc2 has only hashes', async () =>
+    assert.deepEqual(await secrets(), new Set(['<hidden>', 'anonymous'])),
+  )
+  assert.equal(await rotatedToken(dc2), '')
+  await assertReplicates()
 })
 
 test('a revoked initial management token does not come back after a restart', async () => {
   await dc1.server?.stop()
   const server = dc1.startServer()
   await eventually('the server warns', () => server.output.includes('acl.tokens.initial_management'))
+  await dc1.ready()
   assert.deepEqual([await isValid(dc1, MANAGEMENT), await isValid(dc1, management)], [false, true])
 })

@@ -33,7 +33,8 @@ export const command: Command = {
   name: 'federation exposed',
   help: `Lists the tokens and auth methods of one datacenter that existed before \`hanse federation rotate -compromised\` and were not
 revoked by it. The thief may have read or created them. Global tokens are listed in the primary. A token leaves the list when you
-delete it, and an auth method when you update or delete it. \`hanse federation status\` reports a problem until the list is empty.`,
+delete it, and an auth method when you delete it, or update it and its binding rules.
+\`hanse federation status\` reports a problem until the list is empty.`,
   flags: {
     ...API_FLAGS,
     'delete-tokens': { kind: 'bool', help: 'Delete all listed tokens' },

@@ -16,7 +16,8 @@ const MAX_NAMED_TOKENS = 20
 
 const REMAINING = [
   'The thief may have read or created the other tokens and the auth methods. In each datacenter, list them with `hanse federation exposed`, and replace or delete them.',
-  'The thief may have changed policies, roles, binding rules, config entries and intentions. Review them.',
+  'Auth methods stay, so the thief can still log in with one that they have created or changed. If you find such a method or binding rule, delete it and run this command again.',
+  'The thief may have changed policies, roles, config entries and intentions. Review them.',
   'Give a new token to everything that used a revoked one. A proxy cannot renew its certificates until it has one. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
 ]
 

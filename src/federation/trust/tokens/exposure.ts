@@ -125,7 +125,7 @@ export function keepExposed(tx: WriteTx, id: string): void {
 
 /**
  * Returns the exposed objects that still await an operator's decision. Global tokens are listed only in the primary. An
- * auth method counts as replaced once it has been updated.
+ * auth method counts as replaced once it and all of its binding rules have been updated.
  */
 export function remainingExposed(
   tx: ReadTx,
@@ -136,10 +136,13 @@ export function remainingExposed(
     return { tokens: [], methods: [] }
   }
   const index = cutoffOf(tx)?.index ?? 0
+  const isOld = ({ ModifyIndex }: { readonly ModifyIndex: number }) => ModifyIndex < index
   return {
     tokens: exposedTokens(tx, exposure).filter(
       ({ AccessorID, Local }) => AccessorID !== ANONYMOUS_ACCESSOR && (Local || isPrimary),
     ),
-    methods: tx.aclAuthMethods.all().filter(({ ModifyIndex }) => ModifyIndex < index),
+    methods: tx.aclAuthMethods
+      .all()
+      .filter((method) => [method, ...tx.aclBindingRules.ofAuthMethod(method.Name)].some(isOld)),
   }
 }
