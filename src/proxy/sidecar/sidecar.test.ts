@@ -11,6 +11,7 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { isResumed } from '../../../test/support/resumption.ts'
+import { UNBOUND_DRAIN_MS } from './peer-connections.ts'
 import {
   call,
   echoAtEnd,
@@ -243,4 +244,21 @@ test('drain() refuses new connections, closes idle ones, and waits for active on
     return over
   })
   await drained
+})
+
+test('a connection whose issuer was never checked stays open for ten minutes once issuers are enforced', async () => {
+  const clock = new ManualClock()
+  const { api, app, apiPort, upstreamPort } = await pair({ clock })
+  const open = connect({ host: LOOPBACK, port: upstreamPort, allowHalfOpen: true })
+  const cut = new Promise((resolve) => open.on('error', resolve).on('end', resolve).resume())
+  open.write('before ')
+  await call(upstreamPort, Buffer.from('x'))
+  const IssuerPolicy = { Enforced: true, Issuers: [], RevokedSubjects: [], RevokedDatacenters: [] }
+  await api.proxy.apply({ ...sidecarConfigOf({ service: 'api', port: apiPort, app }), IssuerPolicy })
+  clock.advance(UNBOUND_DRAIN_MS - 1)
+  assert.equal((await call(upstreamPort, Buffer.from('x')).catch(() => Buffer.alloc(0))).length, 0)
+  assert.equal(open.readableEnded || open.destroyed, false)
+  clock.advance(1)
+  await cut
+  open.destroy()
 })

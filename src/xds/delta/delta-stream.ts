@@ -9,6 +9,7 @@
  *
  * Source: docs/protocol/xds.md §3, §8.
  */
+import { isMeshSecret } from '../resources/issuer-secrets.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { CHILD_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
@@ -195,7 +196,9 @@ export class DeltaStream {
    */
   get hasAckedTrust(): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', 'listeners', 'routes'])
-    return !isBusy && this.#subscriptions.has('listeners') && !this.#subscriptions.get('secrets')?.rejections.size
+    // A gateway's own certificate file may be missing, which must not delay a rotation of the mesh CA.
+    const rejected = [...(this.#subscriptions.get('secrets')?.rejections.keys() ?? [])]
+    return !isBusy && this.#subscriptions.has('listeners') && !rejected.some(isMeshSecret)
   }
 
   /**

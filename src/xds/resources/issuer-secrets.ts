@@ -27,6 +27,11 @@ type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTl
 const ALL_ISSUERS = 'issuers'
 const datacenterSecretName = (datacenter: string) => `issuers:${datacenter}`
 const callersSecretName = (service: string) => `callers:${service}`
+/** Whether a secret has certificates of the mesh CA, as opposed to certificates that a user has configured. */
+export const isMeshSecret = (name: string): boolean =>
+  [ROOTS_SECRET_NAME, ALL_ISSUERS].includes(name) ||
+  [leafSecretName, datacenterSecretName, callersSecretName].some((nameOf) => name.startsWith(nameOf('')))
+
 /** No certificate has this SHA-256 hash. */
 const NO_CERTIFICATE = '0'.repeat(64)
 
