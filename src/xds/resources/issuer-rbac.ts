@@ -12,15 +12,15 @@ import type { Filter, HttpFilter } from './kinds.ts'
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 
 /** The name of the filter that stores the issuer. */
-export const ISSUER_FILTER = 'hanse.issuer'
+export const ISSUER_FILTER = 'hanse_mesh_issuer'
 /** The filter state of a connection that was accepted while the policy was not enforced. */
-const ISSUER = { key: 'hanse.issuer', format: '%DOWNSTREAM_PEER_ISSUER%' }
+const ISSUER = { key: 'mesh_issuer', format: '%DOWNSTREAM_PEER_ISSUER%' }
 /**
  * The filter state of a connection that was accepted while the policy was enforced. It includes every URI and DNS SAN,
  * because an intention's principal matches a certificate if it matches any of them.
  */
 const CALLER = {
-  key: 'hanse.caller',
+  key: 'mesh_caller',
   format: 'issuer=%DOWNSTREAM_PEER_ISSUER% %DOWNSTREAM_PEER_URI_SAN% %DOWNSTREAM_PEER_DNS_SAN%',
 }
 
