@@ -54,6 +54,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
   return {
     datacenter,
     primaryDatacenter: primaryDatacenter || (invitationFile === '' ? datacenter : PENDING_PRIMARY),
+    namesPrimary: primaryDatacenter !== '',
     nodeName,
     nodeId: reader.string('node_id')?.toLowerCase(),
     nodeMeta: reader.stringMap('node_meta'),

@@ -214,6 +214,8 @@ export interface LogRotation {
 export interface RuntimeConfig {
   readonly datacenter: string
   readonly primaryDatacenter: string
+  /** Whether `primaryDatacenter` was set, and is not the default. */
+  readonly namesPrimary: boolean
   readonly nodeName: string
   /** The configured node ID. If undefined, the agent generates an ID once and stores it in the data directory. */
   readonly nodeId: string | undefined

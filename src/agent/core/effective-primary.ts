@@ -8,21 +8,23 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Logger, messageOf } from '#base'
-import { choosePrimary, type NamedPrimary, PENDING_PRIMARY, storedPrimary } from '#federation'
+import { choosePrimary, type NamedPrimary, storedPrimary } from '#federation'
 import type { State } from '#state'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
-type Configured = Pick<RuntimeConfig, 'primaryDatacenter' | 'primaryGateways'>
+type Configured = Pick<RuntimeConfig, 'primaryDatacenter' | 'namesPrimary' | 'primaryGateways'>
 
 interface Cached {
   readonly Primary: string
-  /** The value of `primary_datacenter` that `Primary` overruled. */
+  /** The value of `primary_datacenter` that `Primary` overruled; empty if it was not set. */
   readonly Configured: string
 }
 
 export class EffectivePrimary {
   readonly #path: string
   readonly #configuredName: string
+  /** The value of `primary_datacenter`; empty if it is not set. */
+  readonly #setting: string
   readonly #configured: () => Configured
   readonly #log: Logger
   readonly #listeners = new Set<() => void>()
@@ -35,6 +37,7 @@ export class EffectivePrimary {
     this.#path = join(dataDir, 'primary.json')
     this.#configured = configured
     this.#configuredName = configured().primaryDatacenter
+    this.#setting = configured().namesPrimary ? this.#configuredName : ''
     this.#log = log
     this.#cached = readCached(this.#path)
     if (this.#cached && !this.#isEdited) this.#stored = { Datacenter: this.#cached.Primary, Gateways: [] }
@@ -50,10 +53,9 @@ export class EffectivePrimary {
     return [...configured, ...(this.#stored?.Gateways ?? [])]
   }
 
+  /** Removing the setting is no edit. Otherwise the default would make this datacenter a second primary. */
   get #isEdited(): boolean {
-    // Removing `primary_datacenter` in favor of an invitation names no other primary.
-    if (this.#configuredName === PENDING_PRIMARY) return false
-    return this.#cached !== undefined && this.#cached.Configured !== this.#configuredName
+    return this.#setting !== '' && this.#cached !== undefined && this.#cached.Configured !== this.#setting
   }
 
   /** Calls the listener after the primary or its gateways have changed. */
@@ -105,7 +107,7 @@ export class EffectivePrimary {
   }
 
   #cache(): void {
-    const cached: Cached = { Primary: this.primaryDatacenter, Configured: this.#configuredName }
+    const cached: Cached = { Primary: this.primaryDatacenter, Configured: this.#setting }
     if (JSON.stringify(cached) === JSON.stringify(this.#cached)) return
     try {
       writeFileSync(`${this.#path}.new`, `${JSON.stringify(cached)}\n`, { mode: 0o600, flush: true })
