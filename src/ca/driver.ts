@@ -192,6 +192,8 @@ export class CADriver {
 
   /** Lets a rotation of the root proceed to a step. Only the primary's leader may call it. */
   async rotate(rotation: RotationRequest): Promise<RotationProgress> {
+    // After a promotion, the rotation's task starts before the CA's. That is no failure of the CA, and is not logged.
+    if (!this.#leading) throw caError('CA_NOT_READY', {})
     await this.#enqueue(async () => {
       if (this.#ca.kind !== 'primary' || !this.#leading) throw caError('CA_NOT_READY', {})
       await this.#step({ kind: 'rotation', rotation })

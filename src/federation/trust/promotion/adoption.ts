@@ -54,9 +54,11 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
     if (member.Status !== 'active') return member
     if (member.Datacenter === datacenter) return { ...member, Lost: false, Absent: false }
     const { StandbyCredentialHash: standby } = member
-    const isLost = member.Datacenter === trust.Promotion?.From && trust.Promotion.PrimaryLost
+    const wasPrimary = member.Datacenter === trust.Promotion?.From
+    const Lost = member.Lost || (wasPrimary && trust.Promotion?.PrimaryLost === true)
     const credential = standby === '' ? {} : { CredentialHashes: [standby], StandbyCredentialHash: '' }
-    return { ...member, ...credential, Lost: member.Lost || isLost }
+    // A primary has had everything that the federation secret gives access to, which matters if it is evicted.
+    return { ...member, ...credential, Lost, HeldSecret: member.HeldSecret || wasPrimary }
   })
   // The keys of both CAs stay behind in the old primary. While the servers use the CA of their `tls` settings, no
   // primary has that key, so there is nothing to replace.

@@ -19,7 +19,7 @@ import { adoptionContext } from './exchange.ts'
 import { malformation, missingAuthorization } from './notice.ts'
 
 /** How long the candidate gets to catch up: once before the write fence is raised, and once behind it. */
-const CATCH_UP_MS = 4_000
+const CATCH_UP_MS = 5_000
 const RETRY_MS = 100
 
 export class Handover {
@@ -56,7 +56,7 @@ export class Handover {
   async #handOver(notice: PromotionNotice): Promise<void> {
     const { state, random, log } = this.#core.dependencies
     const candidate = reasonOf(notice.Primary)
-    state.read((tx) => this.#requireValid(tx, notice))
+    const begun = state.read((tx) => this.#requireValid(tx, notice)).value
     requireSupportedMembers(this.#core, candidate)
     if (this.#running !== undefined) {
       throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'another promotion is in progress' })
@@ -65,7 +65,7 @@ export class Handover {
     this.#running = id
     try {
       // Writes stop only for a candidate that is known to keep up.
-      await this.#untilCaughtUp(candidate, async () => true)
+      await this.#untilCaughtUp(candidate, async (replica) => compareTrustVersions(replica, begun) >= 0)
       await state.write((tx) => {
         this.#requireValid(tx, notice)
         tx.putTrustSecret(WRITE_FENCE, id)

@@ -3,9 +3,11 @@
  */
 import { credentialHash } from '#base'
 import { activeMember, activeMembers, withMember } from '#ca'
+import type { FederationTrust } from '#codec'
 import { MEMBER_CREDENTIAL } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { Reachability } from '../../gateways/reachability.ts'
+import { storedPrimary } from '../effective-primary.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { STANDBY_CREDENTIAL } from './adoption.ts'
 import { PromotionExchange } from './exchange.ts'
@@ -24,9 +26,21 @@ export function addPromotion(core: TrustCore, sources: ReplicaSources & { readon
   const promote = promoteOperation({ core, exchange, handover, replicaState })
   core.addOperations(promote, handover.operation, exchange.operation, replicaState)
   core.addTask('leader', (signal) => exchange.lead(signal))
+  core.addReconciler('primary', 'take over the list of members', () => overrulePromotion(core))
   core.addReconciler('primary', 'prepare the credential for a promotion', () => prepareStandbyCredential(core))
   core.addReconciler('primary', 'record the return of the previous primary', () => recordReturns(core))
   core.addReconciler('secondary', 'delete the records of a former primary', () => dropPrimaryRecords(core))
+}
+
+/** Takes the record over if an operator has made this datacenter the primary by editing the configuration. */
+async function overrulePromotion({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
+  const isOverruled = (tx: ReadTx) => {
+    const trust = tx.federationTrust()
+    return Boolean(trust?.Promotion) && trust?.Primary !== datacenter && storedPrimary(tx)?.Datacenter === datacenter
+  }
+  if (!state.read(isOverruled).value) return
+  const own = (trust: FederationTrust) => ({ ...trust, Primary: datacenter, Epoch: trust.Epoch + 1, Promotion: null })
+  await state.write((tx) => isOverruled(tx) && tx.updateFederationTrust(own))
 }
 
 /**
