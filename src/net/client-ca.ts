@@ -17,7 +17,7 @@ export interface MeshRoots {
 
 /**
  * The generation in an intermediate's name. The pattern is not anchored, because TLS matches names without regard to
- * case and white space, so whoever holds an intermediate can spell its name in many ways.
+ * case and white space, so the holder of an intermediate can spell its name in many ways.
  */
 const GENERATION = /\.\d{10}/
 

@@ -127,7 +127,7 @@ export const signIntermediate = callOperation({
   async run(context, { CSR, Token, AcceptsName }) {
     const { callerDatacenter, state } = context
     const member = activeMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
-    // Whoever holds the federation secret has a token with operator:write, and can forge any server certificate.
+    // A holder of the federation secret has a token with operator:write, and can forge any server certificate.
     if (member?.JoinedBy === 'invitation' && !member.CredentialHashes?.includes(credentialHash(Token))) {
       throw caError('CA_ISSUER_REFUSED', { reason: `the caller has no member credential of "${member.Datacenter}"` })
     }
