@@ -3,7 +3,6 @@
  *
  * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
  */
-import { isDeepStrictEqual } from 'node:util'
 import { type Clock, escapeControlCharacters, type Logger, messageOf, Pause } from '#base'
 import type { Rotation, RotationWait } from '#codec'
 import type { State, WriteTx } from '#state'
@@ -14,6 +13,8 @@ import { type CurrentStep, currentStep, type RotationTarget, runningRotation, wi
 const RETRY_MS = 1_000
 /** The shortest time between two runs of a waiting step, so that a stream of reports cannot keep the leader busy. */
 const MIN_INTERVAL_MS = 50
+/** How often a reason is rewritten if only a duration in it has changed. Each write is replicated, and printed. */
+const REFRESH_MS = 60_000
 const MAX_WAITS = 64
 const MAX_REASON_LENGTH = 400
 
@@ -25,10 +26,14 @@ export interface RotationDriverDependencies {
   readonly log: Logger
 }
 
+const withoutDurations = (waits: Rotation['WaitingFor']) =>
+  JSON.stringify(waits).replaceAll(/[\d.]+ (?:ms|s|min|h)\b/g, '')
+
 /** The registry of StagedRotations, and the leader task that runs them. */
 export class RotationDriver {
   readonly #dependencies: RotationDriverDependencies
   readonly #registered = new Map<string, StagedRotation>()
+  #recordedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(dependencies: RotationDriverDependencies) {
     this.#dependencies = dependencies
@@ -107,14 +112,15 @@ export class RotationDriver {
   }
 
   async #recordWaits(rotation: Rotation, waits: readonly RotationWait[]): Promise<void> {
-    const WaitingFor = waits
-      .slice(0, MAX_WAITS)
-      .map(({ Datacenter, Reason }) => ({
-        Datacenter,
-        Reason: escapeControlCharacters(Reason.slice(0, MAX_REASON_LENGTH)),
-      }))
-    if (isDeepStrictEqual(WaitingFor, rotation.WaitingFor)) return
-    await this.#dependencies.state.write((tx) => {
+    const WaitingFor = waits.slice(0, MAX_WAITS).map(({ Datacenter, Reason }) => ({
+      Datacenter,
+      Reason: escapeControlCharacters(Reason.slice(0, MAX_REASON_LENGTH)),
+    }))
+    const { state, clock } = this.#dependencies
+    const isSame = withoutDurations(WaitingFor) === withoutDurations(rotation.WaitingFor)
+    if (isSame && clock.nowMs() < this.#recordedAtMs + REFRESH_MS) return
+    this.#recordedAtMs = clock.nowMs()
+    await state.write((tx) => {
       const trust = tx.federationTrust()
       const stored = this.#sameStep(tx, rotation)
       // The version stays the same. Otherwise a step that waits for members to apply the latest version would raise

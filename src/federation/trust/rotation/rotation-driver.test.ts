@@ -1,0 +1,95 @@
+/**
+ * Tests the leader task that runs a rotation: waiting, failures, and a rotation that is superseded during a step.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { Metrics, silentLogger, systemClock } from '#base'
+import type { FederationTrust, RotationWait } from '#codec'
+import { State } from '#state'
+import { openMemory } from '#store'
+import type { RotationStep } from '../staged-rotation.ts'
+import { RotationDriver } from './rotation-driver.ts'
+import { runningRotation, withRotation } from './rotation-record.ts'
+
+async function drive(t: TestContext, step: RotationStep, unsettled: () => readonly RotationWait[] = () => []) {
+  const dependencies = { clock: systemClock, log: silentLogger }
+  const engine = await openMemory()
+  const state = await State.open({
+    ...dependencies,
+    metrics: new Metrics(),
+    engine,
+    datacenter: 'dc1',
+  })
+  const driver = new RotationDriver({ ...dependencies, state, unsettled })
+  const ran: string[] = []
+  const stage =
+    (name: string): RotationStep =>
+    (run) => {
+      ran.push(`${run.id} ${name}`)
+      return step(run)
+    }
+  driver.register('gossip', { distribute: stage('distribute'), activate: stage('activate'), retire: stage('retire') })
+  const stop = new AbortController()
+  const running = driver.run(stop.signal)
+  // The clock's timers do not keep the process alive.
+  const alive = setInterval(() => {}, 1_000)
+  t.after(async () => {
+    clearInterval(alive)
+    stop.abort()
+    await running
+    await state.close()
+    await engine.close()
+  })
+  const start = (id: string) =>
+    state.write((tx) =>
+      tx.updateFederationTrust((trust) =>
+        withRotation({ ...trust, Primary: 'dc1' }, { id, targets: ['gossip'], wallMs: 1, supersede: true }),
+      ),
+    )
+  const until = async (holds: (trust: FederationTrust) => unknown): Promise<FederationTrust> => {
+    for (;;) {
+      const { value, watch } = state.read((tx) => tx.federationTrust())
+      if (value && holds(value)) return value
+      await new Promise<void>((resolve) => watch.onFire(resolve))
+    }
+  }
+  return { ran, start, until }
+}
+
+test('a step that was superseded while it ran does not count for the new rotation', async (t) => {
+  const { ran, start, until } = await drive(t, async ({ id }) => {
+    if (id === 'first') await start('second')
+    return []
+  })
+  await start('first')
+  await until((trust) => !runningRotation(trust))
+  assert.deepEqual(ran, ['first distribute', 'second distribute', 'second activate', 'second retire'])
+})
+
+test('a failure is shown as a wait without raising the version, and the step is retried', async (t) => {
+  let isBroken = true
+  const { start, until } = await drive(t, async () => {
+    if (isBroken) throw new Error('no path\u001b[2J')
+    return []
+  })
+  await start('first')
+  const { Version, Rotation } = await until((trust) => trust.Rotation?.WaitingFor)
+  assert.equal(Version, 1)
+  assert.match(Rotation?.WaitingFor?.[0]?.Reason ?? '', /^no path[ -~]+$/)
+  isBroken = false
+  await until((trust) => !runningRotation(trust))
+})
+
+test('old material stays until the Kubernetes Secrets are up to date', async (t) => {
+  let stale = [{ Datacenter: 'dc2', Reason: 'a Secret is out of date' }]
+  const { ran, start, until } = await drive(
+    t,
+    async () => [],
+    () => stale,
+  )
+  await start('first')
+  assert.deepEqual((await until((trust) => trust.Rotation?.WaitingFor)).Rotation?.WaitingFor, stale)
+  assert.deepEqual(ran, ['first distribute', 'first activate'])
+  stale = []
+  await until((trust) => !runningRotation(trust))
+})
