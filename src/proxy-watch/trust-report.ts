@@ -32,6 +32,7 @@ export interface TrustReportSources {
   readonly onChange: () => void
 }
 
+/** Produces this server's report of its proxies, and calls `onChange` shortly after that report has changed. */
 export class ProxyTrustReporter {
   readonly #sources: TrustReportSources
   /** Set until the proxies have had the time to reconnect. */
