@@ -23,6 +23,8 @@ const exposureDecision = {
   /** Whether whatever is not deleted stays, and no longer counts as exposed. */
   Keep: bool,
 }
+/** The body of PUT /v1/federation/exposed. */
 export const ExposureDecision = struct('ExposureDecision', exposureDecision)
+/** A decision on the exposed objects of one datacenter. */
 export const ExposureRequest = struct('ExposureRequest', { Datacenter: string, ...exposureDecision, Token: string })
 export type ExposureRequest = ReturnType<typeof ExposureRequest.of>

@@ -11,7 +11,6 @@ import { type ConfigEntry, decode, encode, FederationMember, type FederationTrus
 import { type AnyOperation, allOperations, MEMBER_CREDENTIAL, seedAcls } from '#endpoints'
 import { entryFromValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { MAX_MEMBER_ACL_OBJECTS } from '../../endpoints/members/member-writes.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { putTokenReplica } from './acl-replica-writer.ts'
 import type { Replicators } from './replicators.ts'
@@ -324,7 +323,6 @@ test("a local token reads the primary's config entries with its own permissions"
 
 test('the number of policies of a member is limited', async () => {
   replicators.stop()
-  for (let count = 1; count < MAX_MEMBER_ACL_OBJECTS; count++)
-    await setPolicy({ Name: `p${count}-dc3`, Datacenters: ['dc3'] })
+  for (let count = 1; count < 512; count++) await setPolicy({ Name: `p${count}-dc3`, Datacenters: ['dc3'] })
   await assert.rejects(setPolicy({ Name: 'more-dc3', Datacenters: ['dc3'] }), /at most 512 policies/)
 })

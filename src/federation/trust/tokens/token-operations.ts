@@ -51,6 +51,7 @@ function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): Expos
   })
 }
 
+/** Lists a datacenter's exposed objects. */
 export const listExposedOperation: CallOperation<DCSpecificRequest, ExposedObjects> = {
   name: 'Federation.Exposed',
   access: 'call',

@@ -17,6 +17,7 @@ import { tokenMembers, undeliveredToken } from './replication-tokens.ts'
 import { applyExposure, deliverToken, setReplicationTokenOperation } from './token-delivery.ts'
 import { decideExposedOperation, listExposedOperation, replicationTokenOperation } from './token-operations.ts'
 
+/** Registers the rotations, operations and tasks. Call it before the endpoints are created. */
 export function addTokenTrust(core: TrustCore): void {
   const { state } = core.dependencies
   const distribution = new TokenDistribution(core)
