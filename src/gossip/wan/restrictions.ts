@@ -1,7 +1,7 @@
 /**
  * Restricts whole datacenters in the WAN pool. No I/O.
  *
- * Gossip has no signatures, so whoever has the gossip key can make claims about any node. But a message that comes
+ * Gossip has no signatures, so any node with the gossip key can make claims about any other. But a message that comes
  * through a mesh gateway arrives on a TLS connection whose certificate names the sender's datacenter. A node uses that
  * name to ignore what a limited datacenter says about others, even if that datacenter is only passing the message on.
  */
