@@ -122,7 +122,7 @@ test('`rotate all` finishes without a failed call although the command and the p
   await readEachOther(world.datacenters)
 })
 
-test('with -compromised, the rotation waits for a datacenter that is away, and nothing stolen works afterwards', async () => {
+test('with -compromised, the rotation waits for a datacenter that is away, and ends stolen tokens and certificates', async () => {
   const [dc1, dc2] = [world.datacenter('dc1'), world.datacenter('dc2')]
   // All of this is open to whoever has a replication token.
   const body = { Policies: [{ Name: 'global-management' }] }
