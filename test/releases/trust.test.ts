@@ -80,7 +80,7 @@ function call(): Promise<string> {
 
 async function run(datacenter: Datacenter, line: string): Promise<string> {
   const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${datacenter.ports.http}`, HANSE, FOLDER: bed.root }
-  const token = line.includes('-token-file') ? {} : { CONSUL_HTTP_TOKEN: TOKENS.management }
+  const token: Record<string, string> = line.includes('-token-file') ? {} : { CONSUL_HTTP_TOKEN: TOKENS.management }
   const script = `cd "$FOLDER" && exec "$HANSE"${line.slice('hanse'.length)}`
   const command = bed.programs.start(line, ['sh', '-c', script], { env: { ...env, ...token } })
   await eventually(`"${line}" ends`, () => assert.ok(!command.running, command.output), SLOW)
