@@ -48,8 +48,16 @@ export const promotionError = errorTable({
     status: 503,
     message: ({ candidate, datacenter, reason }: Refusal & { datacenter: string }) =>
       refused({ candidate, reason: `"${datacenter}" did not respond: ${reason}` }),
-    hint: () =>
-      'run the command again, which also completes an interrupted promotion; if the primary is lost, add -primary-lost',
+    hint: () => 'to see which datacenter is the primary, run: hanse federation status',
+  },
+  // The HTTP API returns no hints, and this error is the first that an operator sees after the loss of the primary.
+  PROMOTION_NO_HANDOVER: {
+    status: 503,
+    message: ({ candidate, datacenter, reason }: Refusal & { datacenter: string }) =>
+      refused({
+        candidate,
+        reason: `primary "${datacenter}" did not respond: ${reason}; run the command again, with -primary-lost if the primary is lost`,
+      }),
   },
   PROMOTION_REFUSED: {
     status: 409,

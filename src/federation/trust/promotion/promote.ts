@@ -98,7 +98,7 @@ async function handOver({ core, handover }: PromoteParts, Notice: PromotionNotic
     const [, reason] = /Cannot promote "[^"]*": (.*)/s.exec(messageOf(error)) ?? []
     if (reason !== undefined) throw promotionError('PROMOTION_REFUSED', { candidate, reason: reasonOf(reason) }, error)
     const facts = { candidate, datacenter: promotion.From, reason: reasonOf(error) }
-    throw promotionError('PROMOTION_UNREACHABLE', facts, error)
+    throw promotionError('PROMOTION_NO_HANDOVER', facts, error)
   }
 }
 

@@ -12,6 +12,7 @@ import type { TrustCore } from '../trust-core.ts'
 import { STANDBY_CREDENTIAL } from './adoption.ts'
 import { PromotionExchange } from './exchange.ts'
 import { Handover } from './handover.ts'
+import { storeProgress } from './progress.ts'
 import { promoteOperation } from './promote.ts'
 import { type ReplicaSources, replicaStateOperation } from './replica-state.ts'
 
@@ -26,6 +27,7 @@ export function addPromotion(core: TrustCore, sources: ReplicaSources & { readon
   const promote = promoteOperation({ core, exchange, handover, replicaState })
   core.addOperations(promote, handover.operation, exchange.operation, replicaState)
   core.addTask('leader', (signal) => exchange.lead(signal))
+  core.addTask('secondary', (signal) => storeProgress(core, () => sources.replicators.status, signal))
   core.addReconciler('primary', 'take over the list of members', () => overrulePromotion(core))
   core.addReconciler('primary', 'prepare the credential for a promotion', () => prepareStandbyCredential(core))
   core.addReconciler('primary', 'record the return of the previous primary', () => recordReturns(core))

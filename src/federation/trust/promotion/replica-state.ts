@@ -1,16 +1,14 @@
 /**
  * Describes how complete a secondary's replica is, and compares the replicas of two secondaries.
  */
-import { createHash } from 'node:crypto'
 import { compareTrustVersions } from '#ca'
-import { configEntryName, type ReplicaProgress, ReplicaState, ReplicaStateRequest } from '#codec'
+import { ReplicaState, ReplicaStateRequest } from '#codec'
 import { ANY_DATACENTER, type CallOperation, wasReplicated } from '#endpoints'
-import type { ReadTx } from '#state'
 import type { Reachability } from '../../gateways/reachability.ts'
-import type { ReplicationStatus } from '../../replication/replication.ts'
 import type { Replicators } from '../../replication/replicators.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { responds } from './calls.ts'
+import { progressOf } from './progress.ts'
 
 /** Replication may notice the loss of the primary this much earlier than the last response to another call arrives. */
 const SAME_OUTAGE_MS = 3_000
@@ -18,32 +16,6 @@ const SAME_OUTAGE_MS = 3_000
 export interface ReplicaSources {
   readonly replicators: Pick<Replicators, 'status' | 'replicateNow' | 'wake'>
   readonly reachability: Pick<Reachability, 'path'>
-}
-
-const hashed = (id: string, hash: Uint8Array | null) => `${id} ${Buffer.from(hash ?? []).toString('hex')}`
-
-/**
- * One line for each record of a type. Federation states are not compared, because each datacenter publishes its own
- * state to the new primary.
- */
-const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
-  'config-entries': (tx) =>
-    tx.configEntries
-      .all()
-      .filter(({ Kind }) => Kind !== 'exported-services')
-      .map((entry) => `${entry.Kind} ${configEntryName(entry)} ${entry.Hash}`),
-  'acl-policies': (tx) => tx.aclPolicies.all().map(({ ID, Hash }) => hashed(ID, Hash)),
-  'acl-roles': (tx) => tx.aclRoles.all().map(({ ID, Hash }) => hashed(ID, Hash)),
-  'acl-tokens': (tx) =>
-    tx.aclTokens.all().flatMap(({ AccessorID, Hash, Local }) => (Local ? [] : hashed(AccessorID, Hash))),
-}
-
-function progressOf(tx: ReadTx, types: Readonly<Record<string, ReplicationStatus>>): Record<string, ReplicaProgress> {
-  const entries = Object.entries(types).flatMap(([type, { index }]) => {
-    const lines = CONTENTS[type]?.(tx).toSorted()
-    return lines ? [[type, { Index: index, Digest: createHash('sha256').update(lines.join('\n')).digest('hex') }]] : []
-  })
-  return Object.fromEntries(entries)
 }
 
 /** Returns what this secondary knows to be missing from its replica, or '' if it knows of nothing. */
@@ -104,8 +76,7 @@ export function replicaStateOperation(
 
 /**
  * Returns what a candidate may lack of another secondary's replica, or undefined if it lacks nothing. Indexes order
- * two different replicas. A leader that has taken over since the primary was lost knows no index, so it cannot show
- * that its replica is the newer one.
+ * two different replicas. Without both indexes, the candidate cannot show that its replica is the newer one.
  */
 export function lagBehind(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
   if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of members`

@@ -1,0 +1,95 @@
+/**
+ * How far a secondary has replicated: for each type of record, a digest of the replica and the primary's index.
+ *
+ * The replicators keep their indexes in memory. The leader also stores them, because after the loss of the primary a
+ * restarted secondary could not otherwise show whether its replica is older or newer than another secondary's.
+ */
+import { createHash } from 'node:crypto'
+import { messageOf, type Timer } from '#base'
+import { configEntryName, type ReplicaProgress } from '#codec'
+import type { ReadTx } from '#state'
+import type { ReplicationStatus } from '../../replication/replication.ts'
+import type { TrustCore } from '../trust-core.ts'
+
+const STORED_PROGRESS = 'replication-progress'
+/** How long after a change the progress is stored. By then, the round that made the change has reported its index. */
+const STORE_DELAY_MS = 2_000
+
+type Statuses = Readonly<Record<string, ReplicationStatus>>
+type Progress = Readonly<Record<string, ReplicaProgress>>
+
+interface StoredProgress {
+  /** Indexes are comparable only within an epoch. */
+  readonly Epoch: number
+  readonly Types: Progress
+}
+
+const hashed = (id: string, hash: Uint8Array | null) => `${id} ${Buffer.from(hash ?? []).toString('hex')}`
+
+/**
+ * One line for each record of a type. Federation states are not compared, because each datacenter publishes its own
+ * state to the new primary.
+ */
+const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
+  'config-entries': (tx) =>
+    tx.configEntries
+      .all()
+      .filter(({ Kind }) => Kind !== 'exported-services')
+      .map((entry) => `${entry.Kind} ${configEntryName(entry)} ${entry.Hash}`),
+  'acl-policies': (tx) => tx.aclPolicies.all().map(({ ID, Hash }) => hashed(ID, Hash)),
+  'acl-roles': (tx) => tx.aclRoles.all().map(({ ID, Hash }) => hashed(ID, Hash)),
+  'acl-tokens': (tx) =>
+    tx.aclTokens.all().flatMap(({ AccessorID, Hash, Local }) => (Local ? [] : hashed(AccessorID, Hash))),
+}
+
+function storedProgress(tx: ReadTx): Progress {
+  const text = tx.trustSecrets.get(STORED_PROGRESS)
+  const stored = text === undefined ? undefined : (JSON.parse(text) as StoredProgress)
+  return stored !== undefined && stored.Epoch === tx.federationTrust()?.Epoch ? stored.Types : {}
+}
+
+/** Returns the progress by type. A stored index counts only if the replica has not changed since it was stored. */
+export function progressOf(tx: ReadTx, statuses: Statuses): Progress {
+  const stored = storedProgress(tx)
+  const entries = Object.entries(statuses).flatMap(([type, { index }]) => {
+    const lines = CONTENTS[type]?.(tx).toSorted()
+    if (lines === undefined) return []
+    const Digest = createHash('sha256').update(lines.join('\n')).digest('hex')
+    return [[type, { Index: index || (stored[type]?.Digest === Digest ? stored[type].Index : 0), Digest }]]
+  })
+  return Object.fromEntries(entries)
+}
+
+/** The task of a secondary's leader: stores the progress whenever the replica has changed. */
+export function storeProgress(core: TrustCore, statuses: () => Statuses, signal: AbortSignal): void {
+  const { state, clock, log } = core.dependencies
+  let timer: Timer | undefined
+  let cancelWatch = () => {}
+  const schedule = () => {
+    if (!signal.aborted) timer = clock.after(STORE_DELAY_MS, () => void store())
+  }
+  const store = async () => {
+    const { value, watch } = state.read((tx) => {
+      const Epoch = tx.federationTrust()?.Epoch
+      // With a primary that keeps no trust record, there are no promotions.
+      if (Epoch === undefined) return undefined
+      return { Epoch, Types: progressOf(tx, statuses()), before: storedProgress(tx) }
+    })
+    const types = Object.entries(value?.Types ?? {})
+    // A first round that changes nothing fires no watch, so poll until every index is known.
+    if (types.some(([, { Index }]) => Index === 0)) schedule()
+    else cancelWatch = watch.onFire(schedule)
+    if (!value || !types.some(([type, { Index, Digest }]) => Index > 0 && value.before[type]?.Digest !== Digest)) return
+    const stored: StoredProgress = { Epoch: value.Epoch, Types: value.Types }
+    const text = JSON.stringify(stored)
+    await state
+      .write((tx) => tx.putTrustSecret(STORED_PROGRESS, text))
+      .catch((error: unknown) => log.debug('failed to store the progress of replication', { error: messageOf(error) }))
+  }
+  schedule()
+  const stop = () => {
+    timer?.cancel()
+    cancelWatch()
+  }
+  signal.addEventListener('abort', stop, { once: true })
+}
