@@ -31,10 +31,14 @@ const SUCCESSOR_LEAD_MS = 180 * DAY_MS
 const LAST_RESORT_MS = 7 * DAY_MS
 const TASK = 'reading federation.server_ca'
 
-/** Returns the members that do not trust a CA yet. */
-export function waitingToTrust({ core }: JoinContext, id: string): readonly RotationWait[] {
-  return core.waitingFor((server) =>
-    server.TrustedServerCAs?.includes(id) ? undefined : 'does not trust the new CA of the servers yet',
+/**
+ * Returns the members that do not trust a CA yet. That includes a lost primary: once the others present certificates
+ * from a CA that it does not know, it cannot connect to learn that it was replaced.
+ */
+export function waitingToTrust({ core }: JoinContext, id: string, includeLost = true): readonly RotationWait[] {
+  return core.waitingFor(
+    (server) => (server.TrustedServerCAs?.includes(id) ? undefined : 'does not trust the new CA of the servers yet'),
+    { includeLost },
   )
 }
 

@@ -45,7 +45,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
     }
     const ca = read(context, (tx) => newCaIn(tx, run))
     if (!ca) return [{ Datacenter: core.datacenter, Reason: 'it cannot use the files of federation.server_ca' }]
-    return waitingToTrust(context, ca.ID)
+    return waitingToTrust(context, ca.ID, !run.compromised)
   }
 
   // The new CA can change between steps, through a promotion or new files, so each step repeats the earlier ones.

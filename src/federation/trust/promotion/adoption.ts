@@ -61,8 +61,10 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
     return { ...member, ...credential, Lost, HeldSecret: member.HeldSecret || wasPrimary }
   })
   // The keys of both CAs stay behind in the old primary. While the servers use the CA of their `tls` settings, no
-  // primary has that key, so there is nothing to replace.
-  const targets: RotationTarget[] = trust.ServerCAs?.length ? ['server-ca', 'mesh-root'] : ['mesh-root']
+  // primary has that key, so there is nothing to replace. A new server CA has to wait for a lost primary, and would
+  // hold up every later rotation. The keeper of the server CAs replaces it in that case (identity/server-ca-keeper.ts).
+  const rotatesServerCa = trust.ServerCAs?.length && !Members.some(({ Lost }) => Lost)
+  const targets: RotationTarget[] = rotatesServerCa ? ['server-ca', 'mesh-root'] : ['mesh-root']
   const request = { id: uuid(random), targets, wallMs, supersede: true, retireLast: true }
   tx.putFederationTrust(withRotation({ ...trust, Members, Version: trust.Version + 1 }, request))
   tx.deleteTrustSecret(WRITE_FENCE)
