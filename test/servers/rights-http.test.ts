@@ -294,8 +294,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/internal/ready': { open: NAMES_ONLY },
   'GET /v1/internal/ui/service-topology/': { needs: [service('read')], path: 'payroll?kind=', shows: /Upstreams/ },
   'GET /v1/internal/kubernetes-secrets': { needs: [operator('read')], shows: /Step/ },
-  'PUT /v1/internal/kubernetes-secrets': { needs: [operator('write')], body: { Step: '' } },
-  'DELETE /v1/internal/kubernetes-secrets': { needs: [operator('write')] },
+  'PUT /v1/internal/kubernetes-secrets': { needs: [operator('write')], body: { Step: '' }, shows: /^true/ },
+  'DELETE /v1/internal/kubernetes-secrets': { needs: [operator('write')], shows: /^true/ },
   'GET /v1/internal/kubernetes-services': { needs: [mesh('read')], shows: /^\[/ },
   'PUT /v1/internal/kubernetes-services': {
     needs: [mesh('write')],
