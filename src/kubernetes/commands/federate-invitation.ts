@@ -9,16 +9,16 @@ import { execInServer } from './server-exec.ts'
 
 const INVITATION = /^hanse-invite-\S+$/m
 
-/** The primary's installed release. */
-export interface InstalledPrimary {
+/** An installed release and its cluster. */
+export interface InstalledRelease {
   readonly settings: ControllerSettings
   readonly tools: ClusterTools
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`
 
-/** Runs `hanse federation` in a server of the primary. @throws unless the output matches `expected` */
-async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledPrimary): Promise<string> {
+/** Runs `hanse federation` in a server of the release. @throws unless the output matches `expected` */
+async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledRelease): Promise<string> {
   const server = { metadata: { name: `${settings.name}-server-0` } }
   const output = await execInServer(`hanse federation ${words.map(quoted).join(' ')}`, { settings, server }, tools, '')
   if (typeof output !== 'string') throw new Error(output.text)
@@ -27,10 +27,15 @@ async function run(words: readonly string[], expected: RegExp, { settings, tools
   return match
 }
 
+/** Returns the members of the federation, as a release's servers know them. */
+export async function membersOf(release: InstalledRelease): Promise<Members> {
+  const json = JSON.parse(await run(['members', '-format=json'], /^\{[\s\S]*\}/, release))
+  return Members.fromJson(json, '', { unknownKeys: 'skip' })
+}
+
 /** Returns how a datacenter has joined; undefined if it is not a member. */
-export async function joinedBy(datacenter: string, primary: InstalledPrimary): Promise<string | undefined> {
-  const json = JSON.parse(await run(['members', '-format=json'], /^\{[\s\S]*\}/, primary))
-  const members = Members.fromJson(json, '', { unknownKeys: 'skip' }).Members
+export async function joinedBy(datacenter: string, primary: InstalledRelease): Promise<string | undefined> {
+  const members = (await membersOf(primary)).Members
   return members.find(({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active')?.JoinedBy
 }
 
@@ -40,11 +45,11 @@ const grantFlags = (datacenter: string, prefixes: readonly string[]) => [
 ]
 
 /** Returns a new invitation. */
-export const invite = (datacenter: string, prefixes: readonly string[], primary: InstalledPrimary): Promise<string> =>
+export const invite = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
   run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
 
 /** Replaces the grant of a datacenter that has already joined. */
-export const grant = (datacenter: string, prefixes: readonly string[], primary: InstalledPrimary): Promise<string> =>
+export const grant = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
   run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
 
 /** Stores an invitation in the secondary's cluster. It is passed on standard input. */

@@ -18,8 +18,10 @@ import {
   secretProblems,
 } from '../controller/received-secret.ts'
 import { type ControllerSettings, isInvited, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
+import { hasIssuedServerCA } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS } from './dependents.ts'
+import { membersOf } from './federate-invitation.ts'
 import type { Finding } from './finding.ts'
 import { checkInvitation } from './invitation-check.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
@@ -313,8 +315,11 @@ async function checkSecondary(
     findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
     const answer = await probePrimary(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
-    if (answer.is === 'untrusted') findings.push(problem(what, answer.text, answer.hint))
-    else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
+    if (answer.is === 'untrusted') {
+      const isCaLocal = hasIssuedServerCA(await membersOf({ settings, tools }).catch(() => undefined))
+      const rotated = ok(what, 'its CA has been rotated out, and now serves only inside this datacenter')
+      findings.push(isCaLocal ? rotated : problem(what, answer.text, answer.hint))
+    } else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {
       const hint =
         "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the federation secret from the primary again"

@@ -44,6 +44,7 @@ import { reconcileReplicationToken } from './replication-token.ts'
 import { Secrets } from './secrets.ts'
 import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
+import { hasIssuedServerCA, readMembers } from './trust-api.ts'
 import { startTrustTasks } from './trust-tasks.ts'
 
 const SECOND_MS = 1_000
@@ -190,18 +191,20 @@ class Leader {
 
   /**
    * Validates the federation secret that a secondary received, to report problems before they make the secondary's
-   * servers fail. The controller never modifies that Secret.
+   * servers fail. The controller modifies that Secret only during a rotation.
    */
   #watchReceivedSecret(): void {
     const { tls } = this.#options.settings
     // If the Helm values reference a separate Secret for each credential, there is no federation secret to check.
     if (tls.caCert.secretKey !== FEDERATION_CA_KEY) return
     const expected = secretExpectationsOf(this.#options.settings)
+    const isCaLocal = async () =>
+      hasIssuedServerCA(await readMembers(this.#tasks.servers.as('local')).catch(() => undefined))
     const task = this.#tasks.start('the federation secret', MINUTE_MS, async (signal) => {
       await this.#tasks.secrets.ready
       const secret = this.#tasks.secrets.get(tls.caCert.secretName)
       if (secret === undefined) throw kubernetesError('SECRET_MISSING', { secret: tls.caCert.secretName, key: '' })
-      await checkReceivedSecret(secret, expected, { clock: this.#tasks.dependencies.clock, signal })
+      await checkReceivedSecret(secret, expected, { clock: this.#tasks.dependencies.clock, signal }, isCaLocal)
     })
     this.#tasks.secrets.onChange(() => task.trigger())
   }

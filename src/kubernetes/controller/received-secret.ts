@@ -117,18 +117,21 @@ function accessProblems(
 
 /**
  * Validates the federation secret, and checks that the primary trusts the CA in that secret.
+ *
+ * @param isCaLocal - whether the servers use another CA between datacenters, as they do after a rotation
  * @throws SECRET_*, FEDERATION_SECRET_WRONG
  */
 export async function checkReceivedSecret(
   found: Secret,
   expected: FederationSecretExpectations,
   dependencies: { readonly clock: Clock; readonly signal: AbortSignal },
+  isCaLocal: () => Promise<boolean> = async () => false,
 ): Promise<void> {
   const secret = readReceivedSecret(found)
   const wrong = [...secretProblems(secret, expected, dependencies.clock.wallMs())]
   if (wrong.length === 0) {
     const result = await probePrimary(secret, expected, dependencies)
-    if (result.is === 'untrusted') wrong.push(result)
+    if (result.is === 'untrusted' && !(await isCaLocal())) wrong.push(result)
   }
   if (wrong.length === 0) return
   const problems = wrong.map(({ text }) => text).join('; ')

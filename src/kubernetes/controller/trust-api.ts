@@ -19,7 +19,10 @@ const REPLICATION_TOKEN = {
 /** The fields of GET /v1/federation/members that the controller and `hanse k8s` use. */
 export const Members = struct('Members', {
   Members: listOf(struct('Member', { Datacenter: string, Status: string, JoinedBy: string })),
+  ServerCAs: listOf(struct('ServerCA', { Source: string })),
 })
+export type Members = Infer<typeof Members>
+const MEMBERS = { path: '/v1/federation/members', kind: Members }
 
 const ServerCAs = struct('ServerCAs', { CertPEM: string, KeyPEM: string })
 export type ServerCAs = Infer<typeof ServerCAs>
@@ -48,9 +51,15 @@ export async function readRotatedReplicationToken(client: HttpClient): Promise<s
 export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined> =>
   readIfSupported(client, { path: '/v1/federation/server-ca', kind: ServerCAs })
 
+/** Whether the primary has a server CA of its own, so that a member's `tls` CA may count only inside that member. */
+export const hasIssuedServerCA = (members: Members | undefined): boolean =>
+  members?.ServerCAs.some(({ Source }) => Source !== 'tls') === true
+
+export const readMembers = (client: HttpClient): Promise<Members | undefined> => readIfSupported(client, MEMBERS)
+
 /** Returns the datacenters that have no use for a global token: those that were invited, have left or were evicted. */
 export async function readDatacentersWithoutGlobalTokens(client: HttpClient): Promise<readonly string[]> {
-  const members = (await readIfSupported(client, { path: '/v1/federation/members', kind: Members }))?.Members ?? []
+  const members = (await readMembers(client))?.Members ?? []
   const withSecret = members.filter(({ Status, JoinedBy }) => Status === 'active' && JoinedBy !== 'invitation')
   return members
     .map(({ Datacenter }) => Datacenter)
