@@ -18,8 +18,8 @@ const ENVOY = 'envoyproxy/envoy:v1.40.2'
 const NAMES = process.env.HANSE_LONG === '1' ? ['dc1', 'dc2', 'dc3'] : ['dc1', 'dc2']
 
 /**
- * Tests that need the harness: they partition or create clusters, build images, run its CoreDNS, or follow a guide stored
- * next to it.
+ * Tests that need the harness: they partition or create clusters, kill containers, build images, run its CoreDNS, or
+ * follow a guide stored next to it.
  */
 const OF_THE_HARNESS = [
   'test/kube/changes.test.ts',
@@ -28,6 +28,8 @@ const OF_THE_HARNESS = [
   'test/kube/coredns.test.ts',
   'test/kube/unchanged.test.ts',
   'test/kube/migration.test.ts',
+  'test/kube/trust.test.ts',
+  'test/kube/trust-guide.test.ts',
 ]
 
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */

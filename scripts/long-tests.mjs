@@ -6,7 +6,15 @@
  */
 
 export const LONG_TESTS = [
-  ...['changes', 'document', 'growth', 'migration', 'mistakes', 'neighbours', 'protocols', 'variations'].map(
-    (name) => `test/kube/${name}.test.ts`,
-  ),
+  ...[
+    'changes',
+    'document',
+    'growth',
+    'migration',
+    'mistakes',
+    'neighbours',
+    'protocols',
+    'trust-guide',
+    'variations',
+  ].map((name) => `test/kube/${name}.test.ts`),
 ]

@@ -90,3 +90,22 @@ export function endsOfCalls(
     wait $load && cat ends`)
   return JSON.parse(output)
 }
+
+/** Like `endsOfCalls()`, but sends requests for as long as `work` runs. */
+export async function endsOfCallsDuring(
+  clusters: Clusters,
+  from: string,
+  url: string,
+  work: () => unknown,
+): Promise<Readonly<Record<string, number>>> {
+  const exec = `kubectl --context dc1 exec --stdin deployment/${from} --container main --`
+  clusters.write('load.ts', LOAD)
+  const load = `node --input-type=module-typescript - '${url}' 1200 /tmp/stop < /tmp/load.ts > /tmp/ends`
+  clusters.sh(`${exec} sh -c "rm -f /tmp/stop /tmp/ends; cat > /tmp/load.ts; (${load}) > /dev/null 2>&1 &" < load.ts`)
+  try {
+    await work()
+  } finally {
+    clusters.sh(`${exec} touch /tmp/stop`)
+  }
+  return JSON.parse(await clusters.until('the calls have ended', `${exec} cat /tmp/ends`, (text) => text.endsWith('}')))
+}

@@ -103,6 +103,15 @@ export class Clusters {
     return `kh${number}`
   }
 
+  /** Sends SIGKILL to a container of a harness cluster, which Kubernetes itself cannot do. The kubelet restarts it. */
+  kill(name: string, namespace: string, pod: string): void {
+    const path = '{.status.containerStatuses[0].containerID}'
+    const id = this.sh(`kubectl --context ${name} --namespace ${namespace} get pod ${pod} --output jsonpath='${path}'`)
+    const cluster = process.env.HANSE_KUBE_CONTEXTS?.split(',')[this.names.indexOf(name)]
+    const enter = join(process.env.KUBE_HARNESS ?? '', 'enter')
+    this.sh(`${enter} ${cluster} ctr --namespace k8s.io tasks kill --signal SIGKILL ${id.replace('containerd://', '')}`)
+  }
+
   /** Removes the working directory. The clusters stay up for the next file. */
   end(): void {
     rmSync(this.folder, { recursive: true, force: true })

@@ -123,7 +123,7 @@ test('a release is uninstalled, with or without its data', async (t) => {
   const uninstall = command('hanse k8s uninstall')
   await timed(t, 'hanse k8s uninstall', () => {
     const left = clusters.sh(uninstall)
-    for (const kept of ['persistentvolumeclaim/data-consul-consul-server-0', 'secret/consul-federation']) {
+    for (const kept of ['persistentvolumeclaim/data-consul-consul-server-0', 'secret/consul-invitation']) {
       assert.ok(left.includes(`\n  ${kept}\n`), `${kept} is not among what is left:\n${left}`)
     }
   })
@@ -131,8 +131,8 @@ test('a release is uninstalled, with or without its data', async (t) => {
   const remains = clusters.sh(
     'kubectl get secrets,persistentvolumeclaims,pods,services --context dc2 --namespace consul --output name',
   )
-  // The federation secret was applied from outside the release, so it is kept.
-  assert.equal(remains, 'secret/consul-federation\n')
+  // The invitation was applied from outside the release, so it is kept.
+  assert.equal(remains, 'secret/consul-invitation\n')
   clusters.sh('kubectl delete namespace consul --context dc2')
   // Keep the primary's data for the next test.
   clusters.sh(uninstall.replace('dc2', 'dc1'))
@@ -142,14 +142,18 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
   write('values.yaml', /^ {2}datacenter: dc1$/m)
   write('proxydefaults.yaml', /^kind: ProxyDefaults$/m)
   assert.doesNotMatch(clusters.sh(command('hanse k8s preflight -context dc1')), /PROBLEM/)
-  await timed(t, 'the primary, with config entries', async () => {
+  const install = async () => {
     clusters.sh(command('helm install consul ./charts/hanse --kube-context dc1'))
     await clusters.until('the API takes objects', command('kubectl apply --context dc1 --namespace consul'))
     const synced = (text: string) => /^global +True /m.test(text)
     await clusters.until('ProxyDefaults is synced', command('kubectl get proxydefaults'), synced)
-    const kept = dc1.consulAsManager('kv get kept')
-    await clusters.until('the data is there', kept, (text) => text === 'before\n')
-  })
+  }
+  await timed(t, 'the primary, with config entries', install)
+  await clusters.until('the data is there', dc1.consulAsManager('kv get kept'), (text) => text === 'before\n')
+  // This data lists dc2 as invited, so dc2 could not join with the federation secret below.
+  clusters.clean(['dc1'])
+  await install()
+  clusters.sh(dc1.consulAsManager('kv put kept before'))
 })
 
 test('the web UI is reachable, and accepts the bootstrap token', () => {

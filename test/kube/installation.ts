@@ -110,6 +110,17 @@ export class Installation {
     return `${token} | ${this.kubectl(run)}`
   }
 
+  /** Returns the decoded values of all Secrets in the release's namespace, by `name/key`. Helm's records are left out. */
+  secrets(): ReadonlyMap<string, string> {
+    const list = this.#clusters.sh(this.kubectl('get secrets --field-selector type!=helm.sh/release.v1 --output json'))
+    const { items }: { items: { metadata: { name: string }; data?: Record<string, string> }[] } = JSON.parse(list)
+    return new Map(
+      items.flatMap(({ metadata, data = {} }) =>
+        Object.entries(data).map(([key, value]): [string, string] => [`${metadata.name}/${key}`, atob(value)]),
+      ),
+    )
+  }
+
   /** Copies the federation secret to another cluster, as the documentation does. */
   async giveSecretTo(other: Installation): Promise<void> {
     await this.#clusters.until('the federation secret is there', this.kubectl(`get secret ${this.secret}`))

@@ -1,10 +1,11 @@
 /**
  * A load generator that runs in a pod. It requests a URL repeatedly for some seconds, on a new connection each time,
- * and prints the result counts.
+ * and prints the result counts. It stops early if a file is named, and that file appears.
  */
+import { existsSync } from 'node:fs'
 import { get } from 'node:http'
 
-const [url = '', seconds = ''] = process.argv.slice(2)
+const [url = '', seconds = '', stopFile = ''] = process.argv.slice(2)
 const PAUSE_MS = 20
 const TIMEOUT_MS = 5_000
 
@@ -25,7 +26,7 @@ const call = (): Promise<string> =>
   })
 
 const counts = new Map<string, number>()
-for (const endMs = Date.now() + Number(seconds) * 1_000; Date.now() < endMs; ) {
+for (const endMs = Date.now() + Number(seconds) * 1_000; Date.now() < endMs && !existsSync(stopFile); ) {
   const end = await call()
   counts.set(end, (counts.get(end) ?? 0) + 1)
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
