@@ -9,6 +9,7 @@ import { after, before, test } from 'node:test'
 import { type Datacenter, newGossipKey } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { invite } from '../support/invited.ts'
 
 interface Line {
   readonly type: string
@@ -17,6 +18,7 @@ interface Line {
   readonly outcome?: string
   readonly error?: string
   readonly accessor?: string
+  readonly member?: string
   readonly client?: string
   readonly via?: string
   readonly forwardedTo?: string
@@ -125,6 +127,37 @@ test('records intentions, the CA, gossip keys and snapshots, and a forwarded req
   await logged({ operation: 'Internal.KeyringOperation', access: 'write', target: { op: 'install' } })
   await dc2.client.expect('GET', '/v1/snapshot', { query: { dc: 'dc1' } })
   await logged({ operation: 'Snapshot.Save', accessor: operator, via: 'dc2' })
+})
+
+test("records federation commands and a member's requests, but not the servers' routine calls", async () => {
+  const by = { accessor: operator, outcome: 'ok', access: 'write' }
+  const inDc2 = () => lines(dc2.server?.output)
+  const target = { member: 'dc2' }
+  const Invitation = await invite(dc1, 'dc2')
+  secrets.push(Invitation)
+  await logged({ operation: 'Federation.Invite', target, ...by })
+  await dc2.client.json('PUT', '/v1/federation/join', { body: { Invitation } })
+  await logged({ operation: 'Federation.Join', target: { ...target, primary: 'dc1' }, ...by }, inDc2)
+  await logged({ operation: 'Federation.Redeem', target, outcome: 'ok' })
+  assert.equal(lines().find(({ operation }) => operation === 'Federation.Redeem')?.accessor, undefined)
+  await dc1.client.expect('PUT', '/v1/federation/grant', { body: { Datacenter: 'dc2', ConfigWritePrefixes: ['a-'] } })
+  await logged({ operation: 'Federation.Grant', target: { ...target, configWrite: ['a-'] }, ...by })
+  await eventually('dc2 replicates with its credential', async () => {
+    await dc1.client.json('PUT', '/v1/acl/policy', { body: { Name: randomUUID() } })
+    assert.ok(lines().some(({ member, via }) => member === 'dc2' && via === 'dc2'))
+  })
+  const reads = { 'server-ca': 'ExportServerCA', 'replication-token': 'ReplicationToken', exposed: 'Exposed' }
+  for (const [path, name] of Object.entries(reads)) {
+    await dc1.client.json('GET', `/v1/federation/${path}`)
+    await logged({ operation: `Federation.${name}`, ...by, access: 'read' })
+  }
+  await dc1.client.json('PUT', '/v1/federation/evict', { body: { Datacenter: 'dc2' } })
+  await logged({ operation: 'Federation.Evict', target, ...by })
+  const routine = /^Federation\.(TrustRecord|Report|Members|ExchangePromotion)/
+  assert.deepEqual(
+    [...lines(), ...inDc2()].filter(({ operation = '' }) => routine.test(operation)),
+    [],
+  )
 })
 
 test('a flood of failures is summarized, hides no write, and no line has a secret', async () => {

@@ -7,7 +7,7 @@ import type { CallOptions, WireContext } from '../endpoints-options.ts'
 import type { AnyOperation, RoutedArgs } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import type { AuditActor, AuditLog } from './audit-log.ts'
-import { changesState, isAuditedOperation, replyTarget, requestTarget } from './audited-operations.ts'
+import { changesState, isAuditedOperation, replyTarget, requestTarget, takesNoToken } from './audited-operations.ts'
 
 type Caller = CallOptions & Partial<WireContext>
 
@@ -60,14 +60,16 @@ export class AuditedCalls {
       client: caller.remote ?? caller.remoteAddress,
       via: caller.callerDatacenter,
       forwardedTo: forwardingTarget(operation, args),
-      actor: () =>
-        caller.internal ? { internal: true as const } : auditActorOf(permissionsOf(operation, args, caller)),
+      actor: () => {
+        if (caller.internal) return { internal: true as const }
+        return takesNoToken(operation.name, args) ? {} : auditActorOf(permissionsOf(operation, args, caller))
+      },
     }
     return audit.record(request, run, (reply) => {
       const isEncoded = Buffer.isBuffer(reply)
       // A list can be large, and names no single object.
       if (reply === undefined || (isEncoded && !isWrite)) return named
-      return { ...named, ...replyTarget(isEncoded ? decodedOrNull(operation, reply) : reply, isWrite) }
+      return { ...named, ...replyTarget(operation.name, isEncoded ? decodedOrNull(operation, reply) : reply, isWrite) }
     })
   }
 }

@@ -15,10 +15,40 @@ const ROUTINE: ReadonlySet<string> = new Set([
   'ACL.ReplicationStatus',
   'ConfigEntry.ResolveServiceConfig',
   'ConnectCA.Roots',
-  'Federation.ExchangePromotion',
-  'Federation.ReplicaState',
   'Intention.Check',
 ])
+
+/**
+ * How the log treats each operation of federation trust. `routine` operations are not recorded: servers, the controller
+ * and progress displays repeat them all the time, and they return no secret.
+ */
+export const FEDERATION_OPERATIONS: Readonly<Record<string, 'write' | 'read' | 'routine'>> = {
+  'Federation.DecideExposed': 'write',
+  'Federation.Evict': 'write',
+  'Federation.ExchangePromotion': 'routine',
+  'Federation.ExportServerCA': 'read',
+  'Federation.Exposed': 'read',
+  'Federation.Grant': 'write',
+  'Federation.Handover': 'write',
+  'Federation.Invite': 'write',
+  'Federation.Join': 'write',
+  'Federation.Leave': 'write',
+  'Federation.Members': 'routine',
+  'Federation.Promote': 'write',
+  'Federation.Redeem': 'write',
+  'Federation.RenewCertificate': 'write',
+  'Federation.ReplicaState': 'routine',
+  'Federation.ReplicationToken': 'read',
+  'Federation.Report': 'routine',
+  'Federation.ReportChanged': 'routine',
+  'Federation.Rotate': 'write',
+  'Federation.Rotation': 'routine',
+  'Federation.SecretsCheck': 'write',
+  'Federation.SecretsStatus': 'routine',
+  'Federation.ServerReport': 'routine',
+  'Federation.SetReplicationToken': 'write',
+  'Federation.TrustRecord': 'routine',
+}
 
 /** The fields of a request that are known not to be secret, by their path. Everything else is left out. */
 const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
@@ -37,11 +67,24 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
 const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
   member: ['Member'],
   promote: ['Candidate', 'Notice.Primary'],
+  signedBy: ['Notice.Promotion.AccessorID'],
   primaryLost: ['PrimaryLost'],
   force: ['Force'],
   rotate: ['Target'],
   compromised: ['Compromised'],
   configWrite: ['ConfigWritePrefixes'],
+  deleteTokens: ['DeleteTokens'],
+  deleteAuthMethods: ['DeleteAuthMethods'],
+  keep: ['Keep'],
+  forget: ['Forget'],
+}
+
+/** The requests of `join` and `promote` need not name a datacenter. */
+const FEDERATION_REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
+  member: ['Datacenter'],
+  primary: ['Primary'],
+  formerPrimary: ['From'],
+  id: ['Rotation.ID'],
 }
 
 const REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
@@ -58,11 +101,18 @@ const MAX_LIST_ITEMS = 32
 
 /** Whether the audit log records the operation with this RPC method name. */
 export function isAuditedOperation(name: string): boolean {
-  return AUDITED.test(name) && !ROUTINE.has(name)
+  return AUDITED.test(name) && !ROUTINE.has(name) && FEDERATION_OPERATIONS[name] !== 'routine'
 }
+
+/** Whether an operation is authorized by something other than a token, such as an invitation or a signature. */
+export const takesNoToken = (name: string, args: object): boolean => isFederation(name) && !('Token' in args)
+
+const isFederation = (name: string): boolean => name.startsWith('Federation.')
 
 /** Whether a call changes or issues something, as opposed to reading. */
 export function changesState(operation: AnyOperation, args: object): boolean {
+  const listed = FEDERATION_OPERATIONS[operation.name]
+  if (listed !== undefined) return listed === 'write'
   if (operation.access !== 'call') return operation.access === 'write'
   return operation.hasExternalEffects === true && valueAt(args, 'Operation') !== 'list'
 }
@@ -75,12 +125,13 @@ export function changesState(operation: AnyOperation, args: object): boolean {
  */
 export function requestTarget(operation: string, args: object, isAccessor: (id: string) => boolean): AuditTarget {
   const token = valueAt(args, 'TokenID')
-  const fields = operation.startsWith('Federation.') ? FEDERATION_FIELDS : REQUEST_FIELDS
+  const fields = isFederation(operation) ? FEDERATION_FIELDS : REQUEST_FIELDS
   return { ...(typeof token === 'string' && isAccessor(token) && { token }), ...pick(args, fields) }
 }
 
 /** Returns the identifiers in a reply. Links to policies and roles are shown only for a write. */
-export function replyTarget(reply: unknown, isWrite: boolean): AuditTarget {
+export function replyTarget(operation: string, reply: unknown, isWrite: boolean): AuditTarget {
+  if (isFederation(operation)) return pick(reply, FEDERATION_REPLY_FIELDS)
   return pick(reply, isWrite ? REPLY_FIELDS : { token: REPLY_FIELDS.token ?? [] })
 }
 

@@ -1,0 +1,52 @@
+/**
+ * Every operation that the audit log covers is classified on purpose.
+ */
+import assert from 'node:assert/strict'
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { PromoteReply, PromoteRequest, Promotion, PromotionNotice, RedeemRequest, RotateRequest } from '#codec'
+import { allOperations } from '../operations.ts'
+import {
+  changesState,
+  FEDERATION_OPERATIONS,
+  isAuditedOperation,
+  replyTarget,
+  requestTarget,
+} from './audited-operations.ts'
+
+test('FEDERATION_OPERATIONS lists exactly the operations of federation trust', () => {
+  const files = globSync(join(import.meta.dirname, '../../federation/**/*.ts')).filter(
+    (name) => !/\.test\.ts$/.test(name),
+  )
+  const declared = files.flatMap((name) => readFileSync(name, 'utf8').match(/(?<=')Federation\.\w+(?=')/g) ?? [])
+  assert.deepEqual(Object.keys(FEDERATION_OPERATIONS).sort(), [...new Set(declared)].sort())
+})
+
+test('of the other calls, those that issue a certificate or change gossip keys are writes', () => {
+  const calls = allOperations.filter(({ name, access }) => access === 'call' && isAuditedOperation(name))
+  assert.deepEqual(Object.fromEntries(calls.map((each) => [each.name, changesState(each, {})])), {
+    'ACL.PolicyResolve': false,
+    'ACL.RoleResolve': false,
+    'AutoEncrypt.Sign': true,
+    'ConnectCA.ConfigurationGet': false,
+    'ConnectCA.Sign': true,
+    'ConnectCA.SignIntermediate': true,
+    'Hanse.ACLPreview': false,
+    'Internal.KeyringOperation': true,
+  })
+  const keyring = calls.find(({ name }) => name === 'Internal.KeyringOperation')
+  assert.equal(keyring && changesState(keyring, { Operation: 'list' }), false)
+})
+
+test("a federation command's target names its datacenter or choice, and no secret", () => {
+  const targetOf = (name: string, args: object) => requestTarget(`Federation.${name}`, args, () => true)
+  assert.deepEqual(targetOf('Redeem', RedeemRequest.of({ Member: 'dc3', Secret: 'secret' })), { member: 'dc3' })
+  const rotate = RotateRequest.of({ Target: 'all', Compromised: true, ManagementSecretID: 'secret', Token: 'secret' })
+  assert.deepEqual(targetOf('Rotate', rotate), { rotate: 'all', compromised: true })
+  assert.deepEqual(targetOf('Promote', PromoteRequest.of({ PrimaryLost: true })), { primaryLost: true })
+  const promoted = replyTarget('Federation.Promote', PromoteReply.of({ Primary: 'dc2', From: 'dc1' }), true)
+  assert.deepEqual(promoted, { primary: 'dc2', formerPrimary: 'dc1' })
+  const Notice = PromotionNotice.of({ Primary: 'dc2', Promotion: Promotion.of({ AccessorID: 'a', Signature: 's' }) })
+  assert.deepEqual(targetOf('Handover', { Notice }), { promote: 'dc2', signedBy: 'a' })
+})
