@@ -94,3 +94,11 @@ test('a sidecar of an earlier release prevents enforcement, but no later rotatio
   await setTrust(['old'], ['CN=dc1.2'], 'enforced')
   assert.deepEqual([trusted(), reporter.report().Unenforcing], [[['old'], ['CN=dc1.2'], []], ['web']])
 })
+
+test("a proxy's ID cannot make the report invalid", async (t) => {
+  const { ledger, reporter, configOf } = await reporting(t)
+  ledger.open(`a\n${'b'.repeat(1_000)}`, 'node').applied(await configOf('web'), false)
+  const { Lagging, Unenforcing } = reporter.report()
+  const name = `a?${'b'.repeat(126)}`
+  assert.deepEqual([Lagging, Unenforcing], [[name], [name]])
+})

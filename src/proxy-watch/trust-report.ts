@@ -20,6 +20,7 @@ export const STARTUP_GRACE_MS = 15_000
 const DEBOUNCE_MS = 100
 /** Maximum number of proxies that a report names in each list. */
 const MAX_NAMED = 5
+const MAX_NAME_LENGTH = 128
 const KINDS_WITH_CERTIFICATES = ['connect-proxy', 'terminating-gateway', 'ingress-gateway', 'api-gateway']
 
 export interface TrustReportSources {
@@ -77,8 +78,8 @@ export class ProxyTrustReporter {
       const isStale = trust.roots.length !== value.roots.length || (trust.checksIssuers && trust.policy !== policy)
       const lags =
         isStale || missingRoots.length + missingIssuers.length > 0 || own.some((each) => each !== signingKeyId)
-      if (lags && lagging.size < MAX_NAMED) lagging.add(id)
-      if (!trust.checksIssuers && unenforcing.size < MAX_NAMED) unenforcing.add(id)
+      if (lags && lagging.size < MAX_NAMED) lagging.add(printable(id))
+      if (!trust.checksIssuers && unenforcing.size < MAX_NAMED) unenforcing.add(printable(id))
     }
     keyIds.delete('')
     this.#last = ProxyTrustReport.of({
@@ -120,6 +121,9 @@ export class ProxyTrustReporter {
     return true
   }
 }
+
+/** A service chooses its proxy's ID, and the primary rejects a whole report for one long or unprintable name. */
+const printable = (id: string) => id.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, '?')
 
 const subjectsOf = (policy: ProxyIssuerPolicy | null) => (policy?.Issuers ?? []).map(({ Subject }) => Subject)
 
