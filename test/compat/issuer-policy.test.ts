@@ -1,7 +1,7 @@
 /**
- * The issuer policy in every data plane: the newest and the oldest Envoy, as sidecars and terminating gateways, and the
- * built-in sidecar. The test writes the trust record itself, and holds the keys of all issuers. The default policy is
- * allow, where a gap does the most harm, and the mesh root is an intermediate of a company's root.
+ * The issuer policy in every data plane: the newest and the oldest Envoy, as sidecars and gateways, and the built-in
+ * sidecar. The test writes the trust record itself, and holds the keys of all issuers. The default policy is allow,
+ * where a gap does the most harm, and the mesh root is an intermediate of a company's root.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -82,7 +82,7 @@ async function listening(t: TestContext, server: Server): Promise<number> {
 async function startMesh(t: TestContext) {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const [http = 0, rpc = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(15)
+  const [http = 0, rpc = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(21)
   const ca_config = { cluster_id: CLUSTER_ID, private_key: keyPem(root.signer.key), root_cert: root.signer.certPem }
   const ports = { http, server: rpc, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
   const servers = await testServers(t, { bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } })
@@ -151,6 +151,38 @@ async function startMesh(t: TestContext) {
     }
     run(ID, binary)
   }
+
+  // A pod's sidecar: transparent, and shared by three services.
+  const [pod = 0, OutboundListenerPort = 0, ingress = 0, front = 0, ...ready] = free
+  const shared = { jobs: 'tcp', api: 'http', vault: 'tcp' } as const
+  for (const [service, protocol] of Object.entries(shared)) {
+    const Config = { additional_proxy_ids: ['pod-api', 'pod-vault'] }
+    const own = service === 'jobs' && { Config, Mode: 'transparent', TransparentProxy: { OutboundListenerPort } }
+    const proxy = { DestinationServiceName: service, LocalServicePort: applications[protocol], ...own }
+    await register({ Kind: 'connect-proxy', Name: `pod-${service}`, Port: pod, Proxy: proxy })
+    const servername = `${service}.default.dc1.internal.${TRUST_DOMAIN}`
+    const listeners = service === 'vault' ? vaults : inbound
+    listeners.push({ name: `${service} at pod`, port: pod, protocol, servername, seesIssuer: true })
+  }
+  // Without a redirect, the original destination of a connection is the listener's own address.
+  await eventually('db has the loopback address as a virtual IP', async () => {
+    const { body } = await put('internal/service-virtual-ip', { Service: 'db', ManualVIPs: [LOOPBACK] })
+    assert.match(String(body), /"Found": ?true/)
+  })
+  run('pod-jobs', ENVOY)
+  upstreams.push({ name: 'pod', port: OutboundListenerPort })
+
+  const Services = [{ Name: 'db' }]
+  const gateways = [
+    { Kind: 'ingress-gateway', Name: 'ingress', Listeners: [{ Port: ingress, Protocol: 'tcp', Services }] },
+    { Kind: 'api-gateway', Name: 'front', Listeners: [{ Name: 'db', Port: front, Protocol: 'tcp' }] },
+  ]
+  for (const entry of gateways) await put('config', entry)
+  await put('config', { Kind: 'tcp-route', Name: 'db', Parents: [{ Kind: 'api-gateway', Name: 'front' }], Services })
+  for (const { Kind, Name } of gateways) await register({ Kind, Name, Port: ready.shift() })
+  run('ingress', OLD_ENVOY)
+  run('front', ENVOY)
+  upstreams.push({ name: 'ingress', port: ingress }, { name: 'front', port: front })
   const envoys = await Promise.all(starting)
 
   /** Writes the trust record, and waits until the server reports that all proxies have applied it. */
