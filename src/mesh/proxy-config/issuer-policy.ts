@@ -1,8 +1,9 @@
 /**
  * Applies the federation's issuer policy to a proxy config.
  *
- * A revoked datacenter becomes a deny rule and loses its endpoints. Every data plane already enforces both, including a
- * built-in sidecar of an earlier release, and a new deny rule also closes open connections.
+ * A revoked datacenter becomes a deny rule and loses its endpoints. Every data plane already enforces both, and a new
+ * deny rule also closes open connections. A built-in sidecar that predates `Sources[].Datacenter` gets the rule without
+ * its datacenter (schema.ts), and so denies every caller.
  */
 import { IdentityMemo } from '#base'
 import { Intention } from '#codec'
