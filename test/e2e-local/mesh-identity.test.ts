@@ -155,7 +155,11 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
     await dc1.server?.stop('SIGKILL')
     await bed.make({ name: 'dc1', ports: dc1.ports, settings: { connect } })
     dc1.startServer()
-    await eventually('the CA is the root', () => isActive(first), { timeoutMs: 60_000 })
+    await dc1.ready()
+    await readEachOther([dc1, dc2])
+    await eventually('the CA is the root', () => isActive(first)).catch((cause: unknown) => {
+      throw new Error(`dc1:\n${dc1.server?.output.slice(-3_000)}\ndc2:\n${dc2.server?.output.slice(-3_000)}`, { cause })
+    })
   })
 
   const renewed = company.meshCa()
