@@ -8,6 +8,7 @@ import { type GossipPool, MISMATCH_INTERVAL_MS, type MismatchEvent } from '#goss
 import type { Gateway, GatewayLocator } from '../gateways/gateway-locator.ts'
 import type { DatacenterReachability, Reachability } from '../gateways/reachability.ts'
 import { ReplicationProblems, type ReplicationProblemsDependencies } from '../replication/replication-problems.ts'
+import { PENDING_PRIMARY } from '../trust/join/invitation.ts'
 import type { WanRouter } from '../wan/router.ts'
 import { asServer, serversWithoutScopedIntentions } from '../wan/servers.ts'
 import { namespaceWildcardProblems, scopedIntentionProblems } from './callers.ts'
@@ -114,6 +115,8 @@ export class Diagnostics {
     const { router, wan } = this.#dependencies
     const { datacenter, primaryDatacenter, domain, nodeName } = this.#options
     const names = new Set([datacenter, primaryDatacenter, ...router.datacenters()])
+    // Until an invitation names the primary, the problems of the join say what is wrong.
+    names.delete(PENDING_PRIMARY)
     const certificates = this.#dependencies.certificates()
     return {
       Datacenter: datacenter,

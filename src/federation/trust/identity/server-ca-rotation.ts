@@ -76,7 +76,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
 
   return {
     outlook: ({ compromised }) => outlookOf(context, compromised),
-    // Whoever has the old material may also have created an invitation.
+    // The attacker may also have created an invitation.
     begin: (tx, { compromised }) => compromised && deleteInvitations(tx, () => true),
     distribute,
     activate,
