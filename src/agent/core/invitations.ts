@@ -13,7 +13,8 @@ export function createInvitations(
   { wanIdentity }: CoreNetwork,
 ): InvitationService {
   return new InvitationService(federation.trust, {
-    ...config.federation,
+    invitationFile: config.federation.invitationFile,
+    serverCa: config.federation.serverCa,
     domain: config.domain,
     enabled: config.connect.enableMeshGatewayWanFederation,
     acls: config.acl.enabled,

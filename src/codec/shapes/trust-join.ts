@@ -14,6 +14,7 @@ export const GrantBody = struct('GrantBody', { Datacenter: string, ConfigWritePr
 /** The HTTP body of `hanse federation join`. */
 export const JoinBody = struct('JoinBody', { Invitation: string })
 
+/** Asks the primary for an invitation. */
 export const InviteRequest = struct('InviteRequest', {
   Datacenter: string,
   Token: string,
@@ -26,9 +27,11 @@ export const InviteRequest = struct('InviteRequest', {
 })
 export type InviteRequest = ReturnType<typeof InviteRequest.of>
 
+/** The invitation, which is a secret until it is used. */
 export const InviteReply = struct('InviteReply', { Invitation: string, Datacenter: string, ExpiresAt: time })
 export type InviteReply = ReturnType<typeof InviteReply.of>
 
+/** Replaces the prefixes of the services whose config entries `Member` may write. */
 export const GrantRequest = struct('GrantRequest', {
   Datacenter: string,
   Token: string,
@@ -41,9 +44,11 @@ export type GrantRequest = ReturnType<typeof GrantRequest.of>
 export const JoinRequest = struct('JoinRequest', { Token: string, SecretInvitation: string })
 export type JoinRequest = ReturnType<typeof JoinRequest.of>
 
+/** The datacenter that has joined, and its primary. */
 export const JoinReply = struct('JoinReply', { Datacenter: string, Primary: string })
 export type JoinReply = ReturnType<typeof JoinReply.of>
 
+/** What a joining datacenter sends to the primary, without a client certificate. */
 export const RedeemRequest = struct('RedeemRequest', {
   Member: string,
   InvitationID: string,
@@ -54,6 +59,7 @@ export const RedeemRequest = struct('RedeemRequest', {
 })
 export type RedeemRequest = ReturnType<typeof RedeemRequest.of>
 
+/** Everything that a new member needs to reach the other datacenters. */
 export const RedeemReply = struct('RedeemReply', {
   CertPEM: string,
   Trust: pointer(FederationTrust),
@@ -62,6 +68,7 @@ export const RedeemReply = struct('RedeemReply', {
 })
 export type RedeemReply = ReturnType<typeof RedeemReply.of>
 
+/** Asks the primary for a member's next server certificate. */
 export const RenewRequest = struct('RenewRequest', {
   ...memberRequest,
   CSR: string,
@@ -72,9 +79,11 @@ export const RenewRequest = struct('RenewRequest', {
 })
 export type RenewRequest = ReturnType<typeof RenewRequest.of>
 
+/** The new certificate, followed by its CA's chain. */
 export const RenewReply = struct('RenewReply', { CertPEM: string })
 export type RenewReply = ReturnType<typeof RenewReply.of>
 
+/** Asks a server of the primary for the CA of the federation secret. */
 export const ServerCARequest = struct('ServerCARequest', { Token: string })
 export type ServerCARequest = ReturnType<typeof ServerCARequest.of>
 

@@ -1,3 +1,6 @@
+/**
+ * Tests which files are accepted as the operator's CA of the servers.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

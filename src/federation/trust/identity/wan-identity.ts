@@ -55,6 +55,7 @@ interface Connection {
   verified?: { readonly anchors: readonly Anchor[]; readonly source: string | undefined }
 }
 
+/** Supplies the WAN identity, and tracks the connections that were verified with it. */
 export class WanIdentity {
   readonly #options: WanIdentityOptions
   readonly #connections = new Map<TLSSocket, Connection>()

@@ -28,6 +28,7 @@ export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | '
   readonly retryPrimary: () => void
 }
 
+/** Registers the operations and tasks with the trust core, which starts and stops the tasks. */
 export class InvitationService {
   /** Returns the identity for connections that redeem an invitation, or undefined if this server accepts none. */
   readonly joinIdentity: () => TlsIdentity | undefined

@@ -1,3 +1,6 @@
+/**
+ * Tests the text form of an invitation, with seeded random input.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom, uuid } from '#base'

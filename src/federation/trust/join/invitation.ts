@@ -19,6 +19,7 @@ const CHECKSUM_CHARACTERS = 8
 /** The latest time that a Date can hold. */
 const MAX_TIME_MS = 8.64e15
 
+/** The contents of an invitation. `secret` must not be logged. */
 export interface Invitation {
   readonly primary: string
   /** The invited datacenter. */
@@ -60,6 +61,7 @@ const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = 
 
 const checksumOf = (payload: string) => hash('sha256', payload, 'hex').slice(0, CHECKSUM_CHARACTERS)
 
+/** Returns the invitation as one line. */
 export function renderInvitation(invitation: Invitation): string {
   const payload = Buffer.from(JSON.stringify(invitation)).toString('base64url')
   return `${PREFIX}${VERSION}.${payload}.${checksumOf(payload)}`

@@ -1,3 +1,6 @@
+/**
+ * Tests redemption, its retries and the renewal time against a real store.
+ */
 import assert from 'node:assert/strict'
 import { createPublicKey } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
