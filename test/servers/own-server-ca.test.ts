@@ -66,8 +66,8 @@ test("an invited datacenter follows the company's intermediate", async (t) => {
     await eventually('the follower reports the file', async () =>
       (await problemsOf(follower)).some(({ Message }) => /truncated or altered/.test(Message)),
     )
-    assert.match(leader.log.join(''), /WARN.*truncated or altered/)
-    assert.doesNotMatch(leader.log.join(''), /ERROR.*pending-invitation/)
+    assert.match(leader.log.join('\n'), /WARN.*truncated or altered/)
+    assert.doesNotMatch(leader.log.join('\n'), /ERROR.*pending-invitation/)
     assert.equal(await accepts(portOf(leader), serverCertificate(localCa, 'dc1')), false)
     writeFileSync(invitation_file, invitation)
     await eventually('both servers reach the primary', () => Promise.all([write(leader), write(follower)]))
