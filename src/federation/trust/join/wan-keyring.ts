@@ -3,7 +3,7 @@
  *
  * The keys arrive with the join and are kept in the store, where a server that is added later finds them. Keys are
  * rotated through gossip, so the leader copies its keyring to the store, and a server takes the stored keys only after
- * a join or if it has none of them.
+ * a join or if it has none of them. It does not take the earlier keys that a snapshot restore brings back.
  */
 import type { WriteTx } from '#state'
 import { jsonSecret, putJsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
@@ -13,10 +13,12 @@ interface StoredKeys {
   /** The ID of the invitation that the keys came with. */
   readonly joinId: string
   readonly keys: readonly string[]
+  /** Counts the changes since the join. */
+  readonly generation: number
 }
 
-export function storeWanKeys(tx: WriteTx, joinId: string, keys: readonly string[]): void {
-  if (keys.length > 0) putJsonSecret<StoredKeys>(tx, WAN_KEYS, { joinId, keys })
+export function storeWanKeys(tx: WriteTx, joinId: string, keys: readonly string[], generation = 0): void {
+  if (keys.length > 0) putJsonSecret<StoredKeys>(tx, WAN_KEYS, { joinId, keys, generation })
 }
 
 /** @param onAdopted - called when this server has the stored keys, with which it can join the WAN pool */
@@ -29,14 +31,18 @@ export function followWanKeys(context: JoinContext, onAdopted: () => void): void
   let seen = storedKeys()?.joinId
   /** The stored keys that this server has last compared with its own. */
   let compared = ''
+  /** The highest generation that this server has seen since the join. */
+  let latest = -1
 
   core.addReconciler('server', "adopt the federation's gossip keys", async () => {
     const stored = storedKeys()
     if (!stored || JSON.stringify(stored) === compared) return
-    const isNew = stored.joinId !== seen || !overlap(stored, await wan.localKeys())
+    if (stored.joinId !== seen) latest = -1
+    const isNew = stored.joinId !== seen || (stored.generation > latest && !overlap(stored, await wan.localKeys()))
     if (isNew) await wan.localKeys(stored.keys)
     if (isNew || compared === '') onAdopted()
     seen = stored.joinId
+    latest = Math.max(latest, stored.generation)
     compared = JSON.stringify(stored)
     save()
   })
@@ -47,7 +53,8 @@ export function followWanKeys(context: JoinContext, onAdopted: () => void): void
     const keys = await wan.localKeys()
     if (keys.join() === stored.keys.join()) return
     await state.write((tx) => {
-      if (jsonSecret<StoredKeys>(tx, WAN_KEYS)?.joinId === stored.joinId) storeWanKeys(tx, stored.joinId, keys)
+      if (jsonSecret<StoredKeys>(tx, WAN_KEYS)?.joinId !== stored.joinId) return
+      storeWanKeys(tx, stored.joinId, keys, latest + 1)
     })
   })
   core.addTask('leader', (signal) => {

@@ -1,0 +1,40 @@
+/**
+ * Tests which stored gossip keys a server takes, against a real store.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Metrics, silentLogger, systemClock } from '#base'
+import { State } from '#state'
+import { openMemory } from '#store'
+import { jsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
+import type { JoinContext } from './context.ts'
+import { followWanKeys, storeWanKeys } from './wan-keyring.ts'
+
+test('a server takes the keys of a join or of a missed rotation, but not those of a restored snapshot', async (t) => {
+  const engine = await openMemory()
+  const dependencies = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
+  const state = await State.open({ engine, ...dependencies, datacenter: 'dc2', indexFloor: 0 })
+  t.after(() => state.close().then(() => engine.close()))
+  let keyring: readonly string[] = ['own']
+  const localKeys = async (replacement = keyring) => {
+    keyring = replacement
+    return keyring
+  }
+  const reconcilers: (() => Promise<void>)[] = []
+  const addReconciler = (_place: string, _action: string, work: () => Promise<void>) => {
+    reconcilers.push(work)
+    return () => {}
+  }
+  const core = { dependencies: { state, wan: { localKeys } }, addReconciler, addTask() {} }
+  followWanKeys({ core } as unknown as JoinContext, () => {})
+  const keysAfter = async (joinId: string, key: string, generation: number) => {
+    await state.write((tx) => storeWanKeys(tx, joinId, [key], generation))
+    for (const work of reconcilers) await work()
+    return [...keyring, ...(state.read((tx) => jsonSecret<{ keys: string[] }>(tx, WAN_KEYS)).value?.keys ?? [])]
+  }
+  assert.deepEqual(await keysAfter('first', 'joined', 0), ['joined', 'joined'])
+  assert.deepEqual(await keysAfter('first', 'rotated', 3), ['rotated', 'rotated'])
+  assert.deepEqual(await keysAfter('first', 'joined', 0), ['rotated', 'rotated'])
+  assert.deepEqual(await keysAfter('second', 'again', 0), ['again', 'again'])
+  assert.deepEqual(await keysAfter('second', 'later', 1), ['later', 'later'])
+})
