@@ -5,7 +5,16 @@
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import { credentialHash, formatHostPort, parseDuration, uuid } from '#base'
 import { activeMember, withIssuerBinding, withMember } from '#ca'
-import { Empty, GrantRequest, InviteReply, InviteRequest, ServerCAExport, ServerCARequest } from '#codec'
+import {
+  Empty,
+  type FederationTrust,
+  GrantRequest,
+  InviteReply,
+  InviteRequest,
+  type ServerCA,
+  ServerCAExport,
+  ServerCARequest,
+} from '#codec'
 import { type AclPermissions, type CallContext, callOperation, writeOperation } from '#endpoints'
 import { catalogGateways } from '../../gateways/federation-states.ts'
 import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
@@ -53,16 +62,30 @@ function prefixesRefusal(prefixes: readonly string[] | null): string | undefined
 
 const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
 
+/** Whether an invitation would add a datacenter whose servers a Consul or older member cannot verify. */
+export function isNewToUnsupported(
+  trust: FederationTrust | undefined,
+  datacenter: string,
+  signer: ServerCA | undefined,
+  tlsCaPem: string,
+): boolean {
+  if (!signer) return true
+  // The primary itself presents a certificate from an exclusive CA, so every member that can connect trusts that CA.
+  if (signer.Exclusive || isUnderTlsCa(signer.CertPEM, tlsCaPem)) return false
+  // A new invitation is the only way back for an invited member whose certificate has expired.
+  return activeMember(trust, datacenter)?.JoinedBy !== 'invitation'
+}
+
 export function inviteOperation(context: JoinContext, keeper: ServerCaKeeper) {
   const { core, domain, acls, caFiles } = context
 
   /** Returns why the members could not verify the invited datacenter's servers, or undefined. */
-  const signerRefusal = async (): Promise<string | undefined> => {
+  const signerRefusal = async (datacenter: string): Promise<string | undefined> => {
     await caFiles?.read()
     if (caFiles) await keeper.reconcile()
     const signer = read(context, serverSigner)
     const [unsupported] = core.unsupportedMembers()
-    if (unsupported && !(signer && isUnderTlsCa(signer.certPem, context.local()?.caPem ?? ''))) {
+    if (unsupported && isNewToUnsupported(core.record(), datacenter, signer?.ca, context.local()?.caPem ?? '')) {
       return `datacenter "${unsupported.Datacenter}" would not trust its servers, because ${unsupported.Reason}. Upgrade that datacenter, or set federation.server_ca in the primary to the CA that it trusts`
     }
     if (signer || (!caFiles && !core.record()?.ServerCAs?.length)) return undefined
@@ -91,7 +114,8 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaKeeper) {
       if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
       const gateways = gatewayAddresses(read(context, catalogGateways), 'wan', 'local')
       if (gateways.length === 0) throw refused('the primary has no healthy mesh gateway that exposes its servers')
-      const reason = callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes) ?? (await signerRefusal())
+      const reason =
+        callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes) ?? (await signerRefusal(datacenter))
       if (reason !== undefined) throw refused(reason)
 
       const [id, secret, createdAtMs] = [uuid(random), random.bytes(32).toString('base64url'), clock.wallMs()]
