@@ -1,6 +1,6 @@
 /**
  * The operator's own CA for server certificates (docs/trust/own-pki.md), with an invited datacenter of several servers
- * that gets its invitation late, and renews its certificate and credential.
+ * that gets its invitation late, and renews its certificate.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -110,7 +110,7 @@ test("an invited datacenter follows the company's intermediate", async (t) => {
     const before = hashes()
     mountPair(mounted, second)
     await eventually('only the new CA is left', () => assert.deepEqual(trusted(), [second.certPem]))
-    await eventually('the credential is replaced', () => hashes().length === 1 && hashes()[0] !== before[0])
+    assert.deepEqual(hashes(), before)
     assert.equal(await accepts(portOf(follower), serverCertificate(first, 'dc9')), false)
     assert.deepEqual(await stop(), [])
   })

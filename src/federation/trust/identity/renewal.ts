@@ -1,5 +1,6 @@
 /**
- * Renews the certificate of a member's servers, together with its member credential.
+ * Renews the certificate of a member's servers, and its member credential if a rotation asks for that. A routine
+ * renewal keeps the credential, because restoring an earlier snapshot on either side would otherwise lock the member out.
  *
  * The member's leader stores the new key and credential before it sends their public parts, so it can repeat the request
  * after a crash. The primary accepts both credentials until the member's servers report the new one (settlement.ts).
@@ -39,7 +40,7 @@ export const PENDING_RENEWAL = 'pending-renewal'
 export const RENEWAL_PREFIX = 'renewal/'
 /** Certificates get shorter as their CA nears its end, and must not be renewed in a loop. */
 const MIN_RENEWAL_INTERVAL_MS = 60_000
-/** Each renewal changes the record, which every datacenter replicates, so a member must not renew at will. */
+/** A renewal can change the record, which every datacenter replicates, so a member must not renew at will. */
 const MAX_RENEWALS_PER_HOUR = 30
 const HOUR_MS = 3_600_000
 const NO_SIGNER = 'the primary has no active CA of its own yet'
@@ -47,7 +48,7 @@ const TASK = 'renewing the server certificate'
 
 interface PendingRenewal {
   readonly keyPem: string
-  /** Empty for a member that has no credential. */
+  /** The credential to use afterwards. Empty for a member that has none. */
   readonly credential: string
   readonly renewalId: string
 }
@@ -75,6 +76,14 @@ export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number
   if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, firstCertificate(CertPEM)))) return true
   const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL) ?? '')
   return member.RenewalWanted !== member.Renewed && member.CredentialHashes?.[0] === ownHash
+}
+
+/** Returns the credential that a datacenter uses after its next renewal. @param fresh - a new random credential */
+export function nextCredential(tx: TrustReader, datacenter: string, fresh: string): string {
+  const current = tx.trustSecrets.get(MEMBER_CREDENTIAL)
+  const member = activeMember(tx.federationTrust(), datacenter)
+  if (current === undefined) return ''
+  return member?.RenewalWanted === member?.Renewed ? current : fresh
 }
 
 /** The operation with which a secondary gets its next certificate. */
@@ -107,7 +116,7 @@ export function renewOperation({ domain, acls }: JoinContext) {
           ? credentialRefusal(member, args)
           : secretMemberRefusal(trust, signer.ca.Exclusive, acls)
         if (reason !== undefined) throw refused(reason)
-        if (member.CredentialHashes?.length) {
+        if (member.CredentialHashes?.length && args.CredentialHash !== credentialHash(args.Token)) {
           const CredentialHashes = [...new Set([credentialHash(args.Token), args.CredentialHash])]
           tx.updateFederationTrust((each) => withMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })))
           tx.putTrustSecret(RENEWAL_PREFIX + Datacenter, args.RenewalID.slice(0, 128))
@@ -146,7 +155,7 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
     const { value } = await state.write((tx) => {
       const pending = jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL) ?? {
         keyPem,
-        credential: tx.trustSecrets.get(MEMBER_CREDENTIAL) === undefined ? '' : credential,
+        credential: nextCredential(tx, datacenter, credential),
         renewalId: activeMember(tx.federationTrust(), datacenter)?.RenewalWanted ?? '',
       }
       putJsonSecret(tx, PENDING_RENEWAL, pending)

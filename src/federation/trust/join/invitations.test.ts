@@ -6,15 +6,17 @@ import { createPublicKey } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { credentialHash, Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { activeMember, withMember } from '#ca'
-import { FederationTrust, RedeemRequest } from '#codec'
+import { FederationTrust, RedeemRequest, ServerCA } from '#codec'
+import { MEMBER_CREDENTIAL } from '#endpoints'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { peerRefusal } from '../identity/peer-check.ts'
-import { isRenewalDue } from '../identity/renewal.ts'
+import { isRenewalDue, nextCredential } from '../identity/renewal.ts'
 import { activateServerCa, generateServerCa, stageServerCa } from '../identity/server-cas.ts'
 import { DAY_MS, issueServerCertificate, newServerKey } from '../identity/server-certificates.ts'
 import { putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
 import { redeemInvitation, storeInvitation } from './invitations.ts'
+import { isNewToUnsupported } from './invite-operations.ts'
 
 const NOW_MS = Date.now()
 const MINUTE_MS = 60_000
@@ -100,4 +102,32 @@ test('a certificate is renewed after 10 of its 30 days, or when a later CA becom
   assert.deepEqual([0, 9.9, 10.1].map(isDueAfter), [false, false, true])
   await state.write((tx) => activateServerCa(tx, second.id, false))
   assert.equal(isDueAfter(0), true)
+})
+
+test('a renewal keeps the credential, unless a rotation asks for a new one', async (t) => {
+  const { state, invite, redeem } = await primary(t)
+  await invite('one')
+  await redeem('one', newServerKey())
+  const next = () => state.read((tx) => nextCredential(tx, 'dc2', 'fresh')).value
+  assert.equal(next(), '')
+  await state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL, 'c'))
+  assert.equal(next(), 'c')
+  await state.write((tx) =>
+    tx.updateFederationTrust((all) => withMember(all, 'dc2', (one) => ({ ...one, RenewalWanted: 'rotation' }))),
+  )
+  assert.equal(next(), 'fresh')
+})
+
+test('a Consul member prevents only invitations that add a datacenter which it cannot verify', async (t) => {
+  const { record, invite, redeem } = await primary(t)
+  await invite('one')
+  await redeem('one', newServerKey())
+  const sources = { clock: systemClock, random: systemRandom }
+  const signer = ServerCA.of({ CertPEM: generateServerCa(sources).certPem })
+  const tlsCaPem = generateServerCa(sources).certPem
+  assert.equal(isNewToUnsupported(record(), 'dc3', undefined, tlsCaPem), true)
+  assert.equal(isNewToUnsupported(record(), 'dc3', signer, tlsCaPem), true)
+  assert.equal(isNewToUnsupported(record(), 'dc3', signer, signer.CertPEM), false)
+  assert.equal(isNewToUnsupported(record(), 'dc3', { ...signer, Exclusive: true }, tlsCaPem), false)
+  assert.equal(isNewToUnsupported(record(), 'dc2', signer, tlsCaPem), false)
 })
