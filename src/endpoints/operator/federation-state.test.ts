@@ -98,3 +98,12 @@ test('FederationState.Apply deletes, and rejects invalid requests', async () => 
   await assert.rejects(apply(dc1, 'upsert', null), /Must provide a federation state/)
   await assert.rejects(apply(dc1, 'upsert', FederationState.of()), /Must provide a federation state/)
 })
+
+test('a datacenter cannot store a second federation state under a name that its certificate also matches', async () => {
+  for (const Datacenter of ['*', 'DC2']) {
+    const shape = federationState.apply.args
+    const body = encode(shape, shape.of({ Op: 'upsert', State: FederationState.of({ Datacenter }) }))
+    const caller = { remote: 'test', isServerOf: () => true }
+    await assert.rejects(dc1.endpoints.handle('FederationState.Apply', body, caller), /invalid datacenter name/)
+  }
+})

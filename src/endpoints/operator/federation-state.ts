@@ -39,6 +39,8 @@ export const apply = writeOperation({
       return true
     }
     if (Op !== 'upsert') throw invalid(`Invalid federation state operation "${Op}"`)
+    // A server's certificate also matches "*" and its datacenter's name in upper case, which an eviction would miss.
+    if (!/^[a-z0-9_-]+$/.test(State.Datacenter)) throw invalid('The federation state has an invalid datacenter name')
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
     await context.state.write((tx) => {
