@@ -8,6 +8,8 @@ import {
   AssignServiceManualVIPsRequest,
   ConnectProxyConfig,
   DiscoveryChainRequest,
+  FederationMember,
+  FederationState,
   Node,
   NodeService,
   RegisterRequest,
@@ -21,6 +23,7 @@ import {
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
+import { assignVirtualIps } from './virtual-ips.ts'
 
 test('each mesh service has a virtual IP until nothing refers to its name', async (context) => {
   const all = await federation(['dc1', 'dc2'])
@@ -158,4 +161,21 @@ test('a manually assigned virtual IP moves from its previous service and appears
   assert.deepEqual(UnassignedFrom, [{ ServiceName: { Name: 'web' }, Peer: '' }])
   assert.deepEqual([await manualOf('web'), await manualOf('api')], [['10.96.0.7'], ['10.96.0.8']])
   await assert.rejects(give('web', '::1'), /is not a valid IPv4 address/)
+})
+
+test('a member without a federation state keeps its virtual IPs until its membership ends', async (context) => {
+  const all = await federation(['dc1'])
+  context.after(() => all.close())
+  const { state } = all.of('dc1')
+  const countWith = async (Status: string) => {
+    const Members = [FederationMember.of({ Datacenter: 'dc2', Status })]
+    await state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Members })))
+    await assignVirtualIps(state)
+    return state.read((tx) => tx.virtualAddresses.all()).value.length
+  }
+  await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['db'] })))
+  assert.equal(await countWith('active'), 1)
+  await state.write((tx) => tx.deleteFederationState('dc2'))
+  assert.equal(await countWith('active'), 1)
+  assert.equal(await countWith('left'), 0)
 })

@@ -7,6 +7,7 @@
  * datacenter allocates independently, so the same address means different services in different datacenters.
  */
 import { type Clock, foldCase, isWildcardName, type Logger, type Metrics, messageOf, type Timer } from '#base'
+import { activeMembers } from '#ca'
 import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
 import { namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
@@ -106,6 +107,7 @@ function namesWithAddresses(
   const withoutInstances = new Set(configured.map(foldCase).filter((key) => !wanted.has(key)))
   want(configured)
   for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
+  want(namesOfAbsentMembers(tx, held))
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
   const records = recordsByService(tx)
@@ -128,6 +130,17 @@ function namesWithAddresses(
   want([...kept].filter((key) => isKnown(parseUpstreamId(key, '').service)))
   want([...known.flat().flatMap(portNamesOf), ...hosts.names])
   return { wanted, overLimit: hosts.overLimit }
+}
+
+/**
+ * Returns the held names in members that have no federation state. Such a member may only be restarting, and clients
+ * that have cached one of its virtual IPs must not reach another service there.
+ */
+function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): readonly string[] {
+  const members = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
+  const absent = new Set(members.filter((name) => tx.federationStates.get(name) === undefined))
+  if (absent.size === 0) return []
+  return [...held].flatMap(([key, name]) => (absent.has(parseUpstreamId(key, '').datacenter) ? [name] : []))
 }
 
 /** Returns the upstream IDs of another datacenter's services, named ports and pods. */
