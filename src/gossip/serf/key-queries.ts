@@ -93,7 +93,7 @@ export function summarizeKeyResponses(responses: readonly SerfQueryReply[], numN
     }
     if (response.Result) succeeded++
     if (response.Message !== '') messages[from] = response.Message
-    for (const key of response.Keys ?? []) keys[key] = (keys[key] ?? 0) + 1
+    for (const key of new Set(response.Keys)) keys[key] = (keys[key] ?? 0) + 1
     if (response.PrimaryKey !== '') primaryKeys[response.PrimaryKey] = (primaryKeys[response.PrimaryKey] ?? 0) + 1
   }
   const result = { messages, keys, primaryKeys, numNodes, numResponses: responses.length }

@@ -11,7 +11,7 @@ import type { QueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { Destination } from '../pool/effects.ts'
 import { MESSAGE } from '../swim/messages.ts'
-import { MAX_NODES } from '../swim/node-table.ts'
+import { isGone, MAX_NODES } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
 import {
@@ -59,6 +59,8 @@ interface PendingQuery {
   readonly responses: Map<string, Buffer>
   readonly finish: () => void
   readonly enough: number
+  /** The nodes that were live when the query was sent; empty unless some datacenter is limited. */
+  readonly asked: ReadonlySet<string>
 }
 
 interface Incoming {
@@ -121,12 +123,15 @@ export class Queries {
     }
     const expiry = runtime.after(timeoutMs, finish)
     const enough = options.enough ?? Number.POSITIVE_INFINITY
-    const pending: PendingQuery = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough }
+    const { swim } = this.#context
+    const { nodes, restrictions } = swim.context
+    const live = restrictions.needsDirectDelivery ? nodes.all().filter((node) => !isGone(node)) : []
+    const asked = new Set(live.map((node) => node.name))
+    const pending: PendingQuery = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough, asked }
     this.#pending.set(key, pending)
     this.receive(message)
     queries.add({ message: encoded })
-    const { swim } = this.#context
-    if (swim.context.restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES)
+    if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES)
   }
 
   #buildQuery(name: string, payload: Buffer, options: QueryOptions, timeoutMs: number): SerfQuery {
@@ -251,6 +256,8 @@ export class Queries {
   response(message: SerfQueryResponse): void {
     const pending = this.#pending.get(`${message.LTime}/${message.ID}`)
     if (!pending) return
+    // Responses are counted, so those of invented servers would stand in for the servers of other datacenters.
+    if (this.#context.swim.context.restrictions.isSenderLimited && !pending.asked.has(message.From)) return
     if ((message.Flags & QUERY_FLAG_ACK) !== 0) pending.acks.add(message.From)
     else if (!pending.responses.has(message.From)) {
       pending.responses.set(message.From, Buffer.from(message.Payload ?? NO_BYTES))

@@ -4,12 +4,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ipToBytes, seededRandom } from '#base'
+import { decode } from '#codec'
 import type { Effect } from '../pool/effects.ts'
 import { PoolCore } from '../pool/pool-core.ts'
 import { gossipTiming } from '../pool/timing.ts'
-import { encodeSerf, encodeTags, SERF_MESSAGE, SerfLeave } from '../serf/serf-messages.ts'
+import { encodeSerf, encodeTags, SERF_MESSAGE, SerfLeave, SerfQuery, SerfQueryResponse } from '../serf/serf-messages.ts'
 import { Alive, Dead, encodeMessage, LOCAL_PROTOCOL_VERSIONS, MESSAGE, Suspect } from '../swim/messages.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
+import { eachMessage, openPacket } from '../wire/packet.ts'
 import { datacenterOfName } from './restrictions.ts'
 
 const tagsOf = (name: string) => ({
@@ -117,4 +119,33 @@ test('a server refutes the suspicion of a limited datacenter, and tells every se
       .sort(),
     ['s.dc1', 's.dc3'],
   )
+})
+
+test('a limited datacenter cannot complete a keyring query with the responses of invented servers', () => {
+  const core = poolAt('s.dc1')
+  let responses = 0
+  const [sent] = packets(
+    core.act(0, () =>
+      core.keys('list-keys', Buffer.alloc(0), 0, (result) => {
+        responses = result.numResponses
+      }),
+    ),
+  )
+  eachMessage(openPacket(sent?.bytes ?? assert.fail(), { label: '', keyring: undefined }), (type, body) => {
+    if (type !== MESSAGE.user || body[0] !== SERF_MESSAGE.query) return
+    const { LTime, ID } = decode(SerfQuery, body.subarray(1))
+    for (const From of ['s.dc3', 'invented.dc3']) {
+      const response = encodeSerf(SERF_MESSAGE.queryResponse, SerfQueryResponse, {
+        LTime,
+        ID,
+        From,
+        Flags: 0,
+        Payload: null,
+      })
+      receive(core, 'dc3', alive(From))
+      receive(core, 'dc3', frameUserMessage(response))
+    }
+  })
+  core.step({ kind: 'tick' }, 60_000)
+  assert.equal(responses, 2)
 })
