@@ -46,8 +46,10 @@ export const FederationMember = struct('FederationMember', {
   JoinedAt: time,
   /** When the datacenter left or was evicted. */
   EndedAt: time,
-  /** Whether all of an active member's servers have left gossip. The member may return, and no change waits for it. */
+  /** Whether all of an active member's servers have left gossip. The member may return, and no step waits for it. */
   Absent: bool,
+  /** When the member last became absent. A rotation pauses for a while, in case the member is only restarting. */
+  AbsentSince: time,
   /** Why the member cannot take part in federation trust, such as a server that runs Consul; empty if it can. */
   Unsupported: string,
   /** Whether the member is a former primary that was replaced after its loss, and has not reported since. */

@@ -4,10 +4,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
-import type { FederationTrust, RotationWait } from '#codec'
+import { FederationMember, type FederationTrust, type RotationWait } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
 import type { RotationStep } from '../staged-rotation.ts'
+import { RESTART_GRACE_MS } from './restarts.ts'
 import { RotationDriver } from './rotation-driver.ts'
 import { runningRotation, withRotation } from './rotation-record.ts'
 
@@ -53,7 +54,7 @@ async function drive(t: TestContext, step: RotationStep, unsettled: () => readon
       await new Promise<void>((resolve) => watch.onFire(resolve))
     }
   }
-  return { ran, start, until }
+  return { ran, start, until, state }
 }
 
 test('a step that was superseded while it ran does not count for the new rotation', async (t) => {
@@ -91,5 +92,21 @@ test('old material stays until the Kubernetes Secrets are up to date', async (t)
   assert.deepEqual((await until((trust) => trust.Rotation?.WaitingFor)).Rotation?.WaitingFor, stale)
   assert.deepEqual(ran, ['first distribute', 'first activate'])
   stale = []
+  await until((trust) => !runningRotation(trust))
+})
+
+test('a rotation pauses for a member whose servers have just left, but not for ever', async (t) => {
+  const { ran, start, until, state } = await drive(t, async () => [])
+  const absentFor = (ms: number) => {
+    const AbsentSince = new Date(systemClock.wallMs() - ms).toISOString()
+    const Members = [FederationMember.of({ Datacenter: 'dc2', Status: 'active', Absent: true, AbsentSince })]
+    return state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Members })))
+  }
+  await absentFor(0)
+  await start('first')
+  const { Rotation } = await until((trust) => trust.Rotation?.WaitingFor)
+  assert.match(Rotation?.WaitingFor?.[0]?.Reason ?? '', /hanse federation leave dc2/)
+  assert.deepEqual(ran, [])
+  await absentFor(RESTART_GRACE_MS)
   await until((trust) => !runningRotation(trust))
 })

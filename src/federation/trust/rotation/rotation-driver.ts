@@ -7,6 +7,7 @@ import { type Clock, escapeControlCharacters, type Logger, messageOf, Pause } fr
 import type { Rotation, RotationWait } from '#codec'
 import type { State, WriteTx } from '#state'
 import type { StagedRotation } from '../staged-rotation.ts'
+import { waitingForRestarts } from './restarts.ts'
 import { type CurrentStep, currentStep, type RotationTarget, runningRotation, withStepDone } from './rotation-record.ts'
 
 /** How soon a waiting step runs again if neither the trust record nor a report changes. */
@@ -93,7 +94,7 @@ export class RotationDriver {
   }
 
   async #attempt(rotation: Rotation, step: CurrentStep, signal: AbortSignal): Promise<readonly RotationWait[]> {
-    const { state, unsettled } = this.#dependencies
+    const { state, unsettled, clock } = this.#dependencies
     const Datacenter = state.datacenter
     const staged = this.rotationOf(step.target)
     if (staged === undefined || step.stage === undefined) {
@@ -101,11 +102,15 @@ export class RotationDriver {
     }
     // A pod that starts from an outdated Secret needs the old material, so the Secrets are updated before it goes.
     const secrets = () => (step.stage === 'retire' ? unsettled() : [])
+    const obstacles = () => [
+      ...waitingForRestarts(state.read((tx) => tx.federationTrust()).value, clock.wallMs()),
+      ...secrets(),
+    ]
     try {
-      const before = secrets()
+      const before = obstacles()
       if (before.length > 0) return before
       const waits = await staged[step.stage]({ id: step.materialId, compromised: rotation.Compromised, signal })
-      return waits.length > 0 ? waits : secrets()
+      return waits.length > 0 ? waits : obstacles()
     } catch (error) {
       return [{ Datacenter, Reason: messageOf(error) }]
     }
