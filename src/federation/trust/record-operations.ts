@@ -85,8 +85,13 @@ export function checkReport(report: MemberReport, datacenter: string): void {
   if (encode(MemberReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
   const servers = [...(report.Servers ?? []).map(({ Name }) => Name), ...(report.Unreported ?? [])]
   if (servers.length > MAX_REPORTED_SERVERS) throw invalid(`it lists more than ${MAX_REPORTED_SERVERS} servers`)
-  const lagging = (report.Servers ?? []).flatMap(({ Proxies }) => Proxies.Lagging ?? [])
-  const names = [...servers, ...lagging, ...(report.StaleSecrets ?? []), ...(report.LostEvictions ?? [])]
+  const shown = (report.Servers ?? []).flatMap(({ ServerCAID, SigningSubject, Proxies }) => [
+    ServerCAID,
+    SigningSubject,
+    ...(Proxies.Lagging ?? []),
+    ...(Proxies.Unenforcing ?? []),
+  ])
+  const names = [...servers, ...shown, ...(report.StaleSecrets ?? []), ...(report.LostEvictions ?? [])]
   if (names.some((name) => name.length > MAX_REPORTED_NAME_LENGTH || /\p{Cc}/u.test(name))) {
     throw invalid(`a name is longer than ${MAX_REPORTED_NAME_LENGTH} characters or contains a control character`)
   }

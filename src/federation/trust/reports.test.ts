@@ -43,6 +43,9 @@ test('a member reports only for itself, with its certificate and its credential,
   assert.match(await send('dc2', 'dc2', 'of dc2', reportOf('dc3')), /only for itself/)
   assert.match(await send('dc2', 'dc2', 'of dc2', reportOf('dc2', ...many)), /more than 64 servers/)
   assert.match(await send('dc2', 'dc2', 'of dc2', reportOf('dc2', '\u001b[2J')), /control character/)
+  const Proxies = { ...ServerTrustReport.of().Proxies, Unenforcing: ['\u001b[2J'] }
+  const withSidecar = { ...reportOf('dc2'), Servers: [ServerTrustReport.of({ Proxies })] }
+  assert.match(await send('dc2', 'dc2', 'of dc2', withSidecar), /control character/)
   assert.match(await send('dc2', 'dc2', 'of dc2', reportOf('dc2', 's'.repeat(300_000))), /exceeds/)
   assert.deepEqual(state.read((tx) => [tx.memberReports.all(), tx.federationTrust()?.Version]).value, [[], 1])
   assert.equal(await send('dc2', 'dc2', 'of dc2'), 'stored')
