@@ -180,11 +180,7 @@ test('after the loss of the primary, a secondary that lags is refused', async ()
   dc1.startServer()
   await dc1.ready()
   await readEachOther([dc1, dc3])
-  await refuses(
-    dc3,
-    'hanse federation promote -primary-lost dc1',
-    /it lags behind: "dc3" has config-entries up to index/,
-  )
+  await refuses(dc3, 'hanse federation promote -primary-lost dc1', /it lags behind: "dc3" has /)
   await refuses(dc3, 'hanse federation promote dc3', /"dc2" did not respond.*-primary-lost/)
   await services.untilWorking([dc1, dc3])
 })

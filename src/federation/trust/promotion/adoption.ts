@@ -14,7 +14,7 @@ import {
 } from '#codec'
 import { MEMBER_CREDENTIAL, WRITE_FENCE } from '#endpoints'
 import type { WriteTx } from '#state'
-import { type RotationTarget, withRotation } from '../rotation/rotation-record.ts'
+import { type RotationTarget, runningRotation, unfinishedTargets, withRotation } from '../rotation/rotation-record.ts'
 
 /** The trust secret with which a primary authenticates once it has become a secondary. */
 export const STANDBY_CREDENTIAL = 'standby-credential'
@@ -63,10 +63,14 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
   // The keys of both CAs stay behind in the old primary. While the servers use the CA of their `tls` settings, no
   // primary has that key, so there is nothing to replace. A new server CA has to wait for a lost primary, and would
   // hold up every later rotation. The keeper of the server CAs replaces it in that case (identity/server-ca-keeper.ts).
-  const rotatesServerCa = trust.ServerCAs?.length && !Members.some(({ Lost }) => Lost)
-  const targets: RotationTarget[] = rotatesServerCa ? ['server-ca', 'mesh-root'] : ['mesh-root']
-  const request = { id: uuid(random), targets, wallMs, supersede: true, retireLast: true }
-  tx.putFederationTrust(withRotation({ ...trust, Members, Version: trust.Version + 1 }, request))
+  const running = runningRotation(trust)
+  const compromised = running?.Compromised === true
+  const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
+  const own: RotationTarget[] = trust.ServerCAs?.length ? ['server-ca', 'mesh-root'] : ['mesh-root']
+  // The new material of an unfinished rotation is gone too, so its targets start again.
+  const targets = [...own, ...unfinishedTargets(running)].filter((each) => !skipsServerCa || each !== 'server-ca')
+  const request = { id: uuid(random), targets, wallMs, compromised, retireLast: true }
+  tx.putFederationTrust(withRotation({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request))
   tx.deleteTrustSecret(WRITE_FENCE)
   // The bootstrap marker is not replicated. Without it, anyone could bootstrap a management token here.
   if (hasAcls && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()

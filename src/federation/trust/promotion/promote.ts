@@ -142,9 +142,12 @@ async function announce(parts: PromoteParts, notice: PromotionNotice | null, Fro
   const { core, exchange } = parts
   const trust = core.requireRecord()
   const { Primary, Epoch } = notice ?? trust
-  /** @returns why the datacenter follows another primary @throws if it does not respond */
+  /**
+   * Tries twice, because an exchange can be repeated, and the promotion may already have taken effect.
+   * @returns why the datacenter follows another primary
+   */
   const tell = async (datacenter: string): Promise<string | undefined> => {
-    const { Notice, Refusal } = await exchange.with(datacenter, notice)
+    const { Notice, Refusal } = await exchange.with(datacenter, notice).catch(() => exchange.with(datacenter, notice))
     if (Refusal !== '') return reasonOf(Refusal)
     return (Notice?.Primary ?? Primary) === Primary ? undefined : `it follows "${reasonOf(Notice?.Primary)}"`
   }
