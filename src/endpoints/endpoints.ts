@@ -12,6 +12,7 @@ import { clientKeyOf, type WaiterSlots } from '#cache'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { LimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
+import { exposureGuard } from './acl/exposure.ts'
 import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { withAclPreconditions } from './acl-preconditions.ts'
@@ -371,6 +372,8 @@ export class Endpoints {
   async #run<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
     const currentPermissions = () => this.#permissions.resolve(operation, args, options)
     for (let isRetry = false; ; isRetry = true) {
+      const isAclWrite = operation.access === 'write' && operation.name.startsWith('ACL.')
+      const guard = isAclWrite ? exposureGuard(this.#options.state) : undefined
       const known = currentPermissions()
       let permissions = known instanceof Promise ? await known : known
       operation.authorize?.(args, permissions, this.#facts)
@@ -383,7 +386,8 @@ export class Endpoints {
         const context = this.#callContext(options, permissions, currentPermissions, isRetry)
         const member = isDelegatedWrite(operation.name) ? permissions.member : undefined
         const fenced = this.#writesGlobalData(operation, args) && withWriteFence(context.state, this.datacenter)
-        const state = member ? limitedToMember(fenced || context.state, member) : fenced
+        const limited = member ? limitedToMember(fenced || context.state, member) : fenced
+        const state = guard ? guard(limited || context.state) : limited
         return await operation.run(state ? { ...context, state } : context, args)
       } catch (error) {
         // The call wrote nothing, and local state now includes every write acknowledged before the call, so retry with

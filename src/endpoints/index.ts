@@ -7,6 +7,15 @@ export * as acl from './acl/acl.ts'
 export { readInBatches } from './acl/batch-reads.ts'
 export { seedAcls } from './acl/bootstrap.ts'
 export { barConfiguredToken } from './acl/configured-tokens.ts'
+export {
+  clearExposure,
+  exposureCutoff,
+  isExposedMethod,
+  isExposedToken,
+  isPrivilegedPolicy,
+  markExposure,
+  privilegeTest,
+} from './acl/exposure.ts'
 export { reapExpiredTokens } from './acl/reaper.ts'
 export { type AclPort, allowsWithoutIntention, type DownPolicy, NO_ACLS } from './acl-port.ts'
 export { AuditLog } from './audit/audit-log.ts'

@@ -37,6 +37,7 @@ import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
 import { requireNoWriteFence } from '../write-fence.ts'
 import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
+import { isExposedLogin } from './exposure.ts'
 
 /** Limits on running and queued logins per auth method. */
 export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
@@ -117,6 +118,10 @@ export const login = writeOperation({
       const meta = isRenewal ? renewalMeta(Auth.Meta, identity) : Auth.Meta
       const dependencies = { stored, random, wallMs: clock.wallMs() }
       const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
+      if (isExposedLogin(tx, method, Auth.BearerToken, fresh)) {
+        const reason = `the auth method or one of its binding rules is from before a compromise, so it issues no privileged token: review them, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
+        throw aclError('LOGIN_REFUSED', { method: method.Name, reason })
+      }
       const token = isRenewal ? renewedToken(fresh, identity, dependencies) : fresh
       tx.putAclToken(token)
       return token

@@ -5,9 +5,15 @@ import { aclError, isAssertionOf, parseAssertion } from '#acl'
 import { foldCase } from '#base'
 import type { ACLToken } from '#codec'
 import type { ReadTx } from '#state'
+import { isRevokedByExposure } from './exposure.ts'
 
 /** Returns the token with this secret, or whose holder has made this assertion for any datacenter. */
 export function findPresentedToken(tx: ReadTx, presented: string, wallMs: number): ACLToken | undefined {
+  const token = findStoredToken(tx, presented, wallMs)
+  return token === undefined || isRevokedByExposure(tx, token) ? undefined : token
+}
+
+function findStoredToken(tx: ReadTx, presented: string, wallMs: number): ACLToken | undefined {
   const assertion = parseAssertion(presented)
   if (assertion === undefined) return tx.aclTokens.bySecret(presented)
   const token = tx.aclTokens.byLookupHash(assertion.lookupHash)

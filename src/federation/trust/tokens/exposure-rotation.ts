@@ -1,11 +1,12 @@
 /**
  * The first part of `rotate -compromised`: revokes the tokens that a stolen replication token could read or plant.
  */
-import { aclError, managementToken, timeText } from '#acl'
+import { managementToken, timeText } from '#acl'
 import { uuid } from '#base'
+import { markExposure, privilegeTest } from '#endpoints'
 import type { StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { markExposure, privilegeTest, revokeToken, TOKENS_PER_COMMIT } from './exposure.ts'
+import { revokeToken, TOKENS_PER_COMMIT } from './exposure.ts'
 import type { TokenDistribution } from './replication-rotation.ts'
 import { issueTokens } from './replication-tokens.ts'
 import { applyExposure } from './token-delivery.ts'
@@ -16,7 +17,7 @@ const MAX_NAMED_TOKENS = 20
 
 const REMAINING = [
   'The thief may have read or created the other tokens and the auth methods. In each datacenter, list them with `hanse federation exposed`, and replace or delete them.',
-  'Auth methods stay, so the thief can still log in with one that they have created or changed. If you find such a method or binding rule, delete it and run this command again.',
+  'Auth methods stay, but issue no privileged token until you keep them with `hanse federation exposed -keep`, except to ServiceAccounts of the cluster that runs the servers. The thief can still get other tokens from an auth method or binding rule that they have created or changed.',
   'The thief may have changed policies, roles, config entries and intentions. Review them.',
   'Give a new token to everything that used a revoked one. A proxy cannot renew its certificates until it has one. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
 ]
@@ -41,29 +42,27 @@ export function exposureRotation(core: TrustCore, distribution: TokenDistributio
       return {
         preventedBy: core.unsupportedMembers(),
         revokes: [
-          `every token with acl:write, operator:write or keyring:write, in every datacenter (${tokens.length} in "${core.datacenter}")`,
+          `every token with acl:write, operator:write or keyring access, in every datacenter (${tokens.length} in "${core.datacenter}")`,
           ...named,
           'every token from a Kubernetes login, which pods replace by themselves',
         ],
         remaining: REMAINING,
       }
     },
-    // While one old token with acl:write is valid, the thief can read every new token. So they all go in the
-    // transaction that creates the new ones.
+    // While one old token with acl:write is valid, the thief can read every new token. So the cutoff makes them all
+    // invalid in the transaction that creates the new ones. Those that do not fit in it are deleted by the next step.
     begin(tx, { id, managementSecret: secret }) {
       if (secret === '') return
-      const exposed = tx.aclTokens.all().filter(privilegeTest(tx))
-      if (exposed.length > TOKENS_PER_COMMIT) {
-        const text = `Cannot revoke ${exposed.length} privileged tokens at once; the limit is ${TOKENS_PER_COMMIT}. Delete some of them, or the policy that they share, and run the command again`
-        throw aclError('TOKEN_CHANGE_REFUSED', { text })
-      }
-      const At = timeText(clock.wallMs())
+      const exposed = tx.aclTokens.all().filter(privilegeTest(tx)).slice(0, TOKENS_PER_COMMIT)
+      const exposure = { ID: id, At: timeText(clock.wallMs()) }
       issueTokens(tx, id, core.dependencies)
       for (const token of exposed) revokeToken(tx, token)
       tx.claimAclSecret(secret)
-      tx.putAclToken(managementToken({ accessor: uuid(random), secret, description: DESCRIPTION, createTime: At }))
-      markExposure(tx, id, { inPrimary: true })
-      tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: { ID: id, At } }))
+      tx.putAclToken(
+        managementToken({ accessor: uuid(random), secret, description: DESCRIPTION, createTime: exposure.At }),
+      )
+      markExposure(tx, exposure, { inPrimary: true })
+      tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure }))
     },
     // The members that joined with the federation secret cannot replicate until they have their new tokens.
     async distribute(run) {

@@ -2,14 +2,15 @@
  * Which of a datacenter's tokens a compromise revokes, and which it leaves to the operator.
  */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
-import { test } from 'node:test'
+import { createSign, generateKeyPairSync, randomUUID } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
-import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
-import { seedAcls } from '#endpoints'
+import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLTemplatedPolicy, ACLToken } from '#codec'
+import { acl, markExposure, seedAcls } from '#endpoints'
+import { exposureGuard, isExposedLogin } from '../../../endpoints/acl/exposure.ts'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
-import { dependencies } from '../../replication/testing/replication-fixture.ts'
-import { remainingExposed, revokeExposedTokens, TOKENS_PER_COMMIT } from './exposure.ts'
+import { dependencies, tokenReplicationAcl } from '../../replication/testing/replication-fixture.ts'
+import { keepExposed, remainingExposed, revokeExposedTokens, TOKENS_PER_COMMIT } from './exposure.ts'
 
 const exposure = { ID: 'first', At: '2026-01-02T00:00:00Z' }
 const MANAGES = { Policies: [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }] }
@@ -38,6 +39,8 @@ test('a secondary revokes its privileged tokens and those of pods, and lists its
     tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure }))
   })
   await put('by role', { Roles: [{ ID: role, Name: '' }] })
+  await put('by template', { TemplatedPolicies: [ACLTemplatedPolicy.of({ TemplateName: 'builtin/nomad-server' })] })
+  await put('lists gossip keys', { Policies: [{ ID: '00000000-0000-0000-0000-000000000002', Name: '' }] })
   for (let count = 0; count <= TOKENS_PER_COMMIT; count++) await put('pod', { AuthMethod: 'pods' })
   await put('person', { AuthMethod: 'people' })
   await put('old replica', { Local: false, ...MANAGES })
@@ -62,4 +65,79 @@ test('a secondary revokes its privileged tokens and those of pods, and lists its
   assert.deepEqual(listed(), ['person', 'people'], 'an old binding rule keeps its auth method on the list')
   await state.write((tx) => tx.deleteAclBindingRule(rule.ID))
   assert.deepEqual(listed(), ['person'])
+})
+
+async function primary(context: TestContext) {
+  const all = await federation(['dc1'], { acl: tokenReplicationAcl('') })
+  context.after(() => all.close())
+  const { state, endpoints } = all.of('dc1')
+  const Token = randomUUID()
+  await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
+  const expose = () => state.write((tx) => markExposure(tx, exposure, { inPrimary: true }))
+  const keep = () => state.write((tx) => keepExposed(tx, exposure.ID))
+  return { state, endpoints, expose, keep, asManager: { Token, Datacenter: '', CAS: false } }
+}
+
+test('an exposed token is invalid while it is privileged, even if it is still stored', async (context) => {
+  const { state, endpoints, expose, keep, asManager } = await primary(context)
+  const policy = ACLPolicy.of({ ID: randomUUID(), Name: 'dormant' })
+  const dormant = ACLToken.of({ AccessorID: randomUUID(), SecretID: randomUUID(), Policies: [policy] })
+  await state.write((tx) => [tx.putAclPolicy(policy), tx.putAclToken(dormant)])
+  const manages = async (secret: string) => (await endpoints.permissionsOf(secret)).allows.aclWrite()
+  assert.equal(await manages(asManager.Token), true)
+  const inFlight = exposureGuard(state)(state)
+
+  await expose()
+  await assert.rejects(manages(asManager.Token), /ACL not found/)
+  await assert.rejects(
+    inFlight.write((tx) => tx.deleteAclPolicy(policy.ID)),
+    { code: 'STATE_GROUNDS_CHANGED' },
+  )
+  assert.equal(await manages(dormant.SecretID), false)
+  await state.write((tx) => tx.putAclPolicy({ ...policy, Rules: 'acl = "write"', Hash: Buffer.from('changed') }))
+  await assert.rejects(manages(dormant.SecretID), /ACL not found/)
+  await keep()
+  assert.equal(await manages(dormant.SecretID), true)
+})
+
+const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
+
+test('an exposed auth method issues no privileged token until it is kept', async (context) => {
+  const { endpoints, expose, keep, asManager } = await primary(context)
+  const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
+  const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' }).toString()] }
+  for (const [Name, BindType] of [
+    ['global-management', 'policy'],
+    ['web', 'service'],
+  ] as const) {
+    await endpoints.call(acl.authMethodSet, {
+      ...asManager,
+      AuthMethod: ACLAuthMethod.of({ Name, Type: 'jwt', Config }),
+    })
+    const BindingRule = ACLBindingRule.of({ AuthMethod: Name, BindType, BindName: Name })
+    await endpoints.call(acl.bindingRuleSet, { ...asManager, BindingRule })
+  }
+  const signed = `${encoded({ alg: 'RS256' })}.${encoded({ sub: 'a', exp: Math.floor(Date.now() / 1000) + 600 })}`
+  const BearerToken = `${signed}.${createSign('sha256').update(signed).sign(privateKey, 'base64url')}`
+  const login = (AuthMethod: string) =>
+    endpoints.call(acl.login, { Auth: { AuthMethod, BearerToken, Meta: null }, Token: '', Datacenter: '' })
+
+  await expose()
+  await assert.rejects(login('global-management'), /federation exposed -datacenter dc1 -keep/)
+  await login('web')
+  await keep()
+  await login('global-management')
+})
+
+test("the servers' own cluster is exempt, except for the ServiceAccount whose JWT the thief could read", async (context) => {
+  const { state, expose } = await primary(context)
+  const jwt = (sub: string) => `a.${encoded({ sub })}.c`
+  const isRefused = (Host: string, account: string) => {
+    const method = ACLAuthMethod.of({ Type: 'kubernetes', Config: { Host, ServiceAccountJWT: jwt('reviewer') } })
+    return state.read((tx) => isExposedLogin(tx, method, jwt(account), ACLToken.of(MANAGES))).value
+  }
+  await expose()
+  assert.equal(isRefused('https://kubernetes.default.svc', 'controller'), false)
+  assert.equal(isRefused('https://kubernetes.default.svc', 'reviewer'), true)
+  assert.equal(isRefused('https://kubernetes.default.svc.example.com', 'controller'), true)
 })

@@ -8,9 +8,9 @@ import { ANONYMOUS_ACCESSOR, policyHash, timeText, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import { activeMembers } from '#ca'
 import { ACLPolicy, ACLToken, type FederationMember, type FederationTrust } from '#codec'
-import { REPLICATION_TOKEN } from '#endpoints'
+import { isPrivilegedPolicy, privilegeTest, REPLICATION_TOKEN } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
-import { isManagementToken, isPrivilegedPolicy, privilegeTest } from './exposure.ts'
+import { isManagementToken } from './exposure.ts'
 
 /** The trust secrets `<ISSUED><rotation ID>/<datacenter>` and `<UNDELIVERED><datacenter>` hold accessor IDs. */
 const ISSUED = 'issued-replication-token/'
@@ -73,7 +73,9 @@ export function issuedToken(tx: ReadTx, id: string, datacenter: string): ACLToke
 /** Returns the links for a new token: those of the token that it replaces, but never a management token's. */
 function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): Pick<ACLToken, 'Policies' | 'Roles'> {
   const isPrivileged = privilegeTest(tx)
-  const model = replaced.find((token) => isPrivileged(token) && !isManagementToken(token))
+  const model = replaced.find(
+    (token) => isPrivileged({ ...token, TemplatedPolicies: null }) && !isManagementToken(token),
+  )
   if (model !== undefined) return { Policies: model.Policies, Roles: model.Roles }
   const existing = tx.aclPolicies.byName(POLICY_NAME)
   const policy = existing ?? ACLPolicy.of({ ID: uuid(random), Name: POLICY_NAME, Rules: POLICY_RULES })

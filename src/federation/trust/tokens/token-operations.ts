@@ -15,6 +15,7 @@ import {
   acl,
   type CallContext,
   type CallOperation,
+  exposureCutoff,
   REPLICATION_TOKEN,
 } from '#endpoints'
 import { keepExposed, remainingExposed, revokeAll, revokedExposure } from './exposure.ts'
@@ -80,8 +81,13 @@ export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjec
     for (const AuthMethodName of DeleteAuthMethods ? (exposedIn(context).AuthMethods ?? []) : []) {
       await acl.authMethodDelete.run(context, ACLAuthMethodDeleteRequest.of({ AuthMethodName }))
     }
-    const id = state.read(revokedExposure).value
-    if (Keep && id !== '') await state.write((tx) => keepExposed(tx, id))
+    if (Keep) {
+      await state.write((tx) => {
+        // Until the revocation is complete, only the cutoff keeps the thief's tokens invalid.
+        const id = revokedExposure(tx)
+        if (exposureCutoff(tx)?.id === id) keepExposed(tx, id)
+      })
+    }
     return exposedIn(context)
   },
 }
