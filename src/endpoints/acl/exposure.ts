@@ -5,7 +5,7 @@
  * only later. So the cutoff takes effect with the transaction that records it, and lasts until an operator keeps what
  * is left. federation/trust/tokens/exposure.ts deletes the tokens.
  */
-import { builtinPolicies, builtinPolicyById, parseRules, templatedPolicies } from '#acl'
+import { ANONYMOUS_ACCESSOR, builtinPolicies, builtinPolicyById, parseRules, templatedPolicies } from '#acl'
 import { foldCase } from '#base'
 import type { ACLAuthMethod, ACLPolicy, ACLRole, ACLToken, TokenExposure } from '#codec'
 import { type ReadTx, stateError, type WriteTx } from '#state'
@@ -18,8 +18,11 @@ const IN_CLUSTER_API = 'https://kubernetes.default.svc'
 export interface ExposureCutoff {
   readonly id: string
   readonly index: number
-  /** The primary's time of the exposure; empty if this datacenter was the primary. */
+  /** The primary's time of the exposure. */
   readonly at: string
+  readonly wasPrimary: boolean
+  /** Whether a snapshot has been restored since. A restore gives every record new indexes, in no useful order. */
+  readonly isRestored: boolean
 }
 
 type Holder = Pick<ACLToken, 'Policies' | 'Roles' | 'TemplatedPolicies'>
@@ -83,9 +86,13 @@ export function privilegeTest(tx: ReadTx): (holder: Holder) => boolean {
   return (holder) => hasPrivileges(holder, links)
 }
 
+/** Returns a value that only a restore changes, because the anonymous token is never deleted. */
+const restoreMarker = (tx: ReadTx): string => String(tx.aclTokens.get(ANONYMOUS_ACCESSOR)?.CreateIndex)
+
 /** Records that everything which exists before this transaction is exposed. */
 export function markExposure(tx: WriteTx, { ID, At }: TokenExposure, { inPrimary }: { inPrimary: boolean }): void {
-  if (exposureCutoff(tx)?.id !== ID) tx.putTrustSecret(CUTOFF, `${ID} ${inPrimary ? '' : At}`)
+  if (exposureCutoff(tx)?.id === ID) return
+  tx.putTrustSecret(CUTOFF, [ID, At, inPrimary ? 'primary' : 'secondary', restoreMarker(tx)].join(' '))
 }
 
 export function clearExposure(tx: WriteTx): void {
@@ -96,18 +103,20 @@ export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
   // The read by key makes the cutoff a condition of a commit. Without a cutoff, the caller watches only that key.
   const [stored] = tx.trustSecrets.get(CUTOFF) === undefined ? [] : tx.trustSecrets.withPrefix(CUTOFF)
   if (stored === undefined) return undefined
-  const [id = '', at = ''] = stored.SecretValue.split(' ')
-  return { id, at, index: stored.ModifyIndex }
+  const [id = '', at = '', role, marker] = stored.SecretValue.split(' ')
+  return { id, at, index: stored.ModifyIndex, wasPrimary: role === 'primary', isRestored: marker !== restoreMarker(tx) }
 }
 
-export function isExposedToken({ Local, CreateIndex, CreateTime }: ACLToken, { index, at }: ExposureCutoff): boolean {
+export function isExposedToken(token: ACLToken, { index, at, wasPrimary, isRestored }: ExposureCutoff): boolean {
   // The index of a replica says only when the replica arrived.
-  return Local || at === '' ? CreateIndex < index : Date.parse(CreateTime) < Date.parse(at)
+  if (isRestored || !(token.Local || wasPrimary)) return Date.parse(token.CreateTime) < Date.parse(at)
+  // A snapshot that the thief has restored can give a token any CreateIndex.
+  return Math.min(token.CreateIndex, token.ModifyIndex) < index
 }
 
-/** An auth method counts as replaced once it and all of its binding rules have been updated. */
+/** An auth method counts as replaced once it and all of its binding rules have been updated since the cutoff or a restore. */
 export function isExposedMethod(tx: ReadTx, method: ACLAuthMethod, { index }: ExposureCutoff): boolean {
-  return [method, ...tx.aclBindingRules.ofAuthMethod(method.Name)].some(({ ModifyIndex }) => ModifyIndex < index)
+  return [method, ...tx.aclBindingRules.ofAuthMethod(method.Name)].some(({ ModifyIndex }) => ModifyIndex <= index)
 }
 
 /** Whether a stored token is invalid because it is both exposed and privileged. */

@@ -141,3 +141,20 @@ test("the servers' own cluster is exempt, except for the ServiceAccount whose JW
   assert.equal(isRefused('https://kubernetes.default.svc', 'reviewer'), true)
   assert.equal(isRefused('https://kubernetes.default.svc.example.com', 'controller'), true)
 })
+
+test('a restore neither invalidates the later tokens nor clears the exposed objects', async (context) => {
+  const { state, endpoints, expose } = await primary(context)
+  const token = (CreateTime: string) =>
+    ACLToken.of({ AccessorID: randomUUID(), SecretID: randomUUID(), CreateTime, ...MANAGES })
+  const [old, later] = [token('2026-01-01T00:00:00Z'), token(exposure.At)]
+  await state.write((tx) => [tx.putAclToken(old), tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'planted' }))])
+  await expose()
+  await state.write((tx) => tx.putAclToken(later))
+  const as = { datacenter: '', token: later.SecretID }
+  await endpoints.snapshots.restore(as, (await endpoints.snapshots.save(as)).archive)
+
+  assert.equal((await endpoints.permissionsOf(later.SecretID)).allows.aclWrite(), true)
+  await assert.rejects(async () => endpoints.permissionsOf(old.SecretID), /ACL not found/)
+  const isRefused = state.read((tx) => isExposedLogin(tx, tx.aclAuthMethods.get('planted') ?? assert.fail(), '', later))
+  assert.equal(isRefused.value, true)
+})
