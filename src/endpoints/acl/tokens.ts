@@ -21,6 +21,7 @@ import {
   prepareClone,
   prepareNewToken,
 } from '#acl'
+import { foldCase } from '#base'
 import {
   ACLToken,
   ACLTokenBatchGetRequest,
@@ -178,7 +179,8 @@ export const tokenBatchRead = readOperation({
   inPrimary: (_, facts) => readsInPrimary(facts),
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, args, context) {
-    const found = (args.AccessorIDs ?? []).flatMap((accessor) => tx.aclTokens.get(accessor) ?? [])
+    // Hashing a token for an invited member derives a key, so repeated IDs would let that member stall the server.
+    const found = [...new Set(args.AccessorIDs?.map(foldCase))].flatMap((accessor) => tx.aclTokens.get(accessor) ?? [])
     const living = found.filter((token) => !isExpired(token, context.wallMs()))
     return ACLTokenBatchResponse.of({ Tokens: living.map((token) => withCurrentLinks(tx, token)) })
   },

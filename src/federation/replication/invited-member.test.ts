@@ -187,6 +187,12 @@ test('no token read by the member has a secret, even if the same read was cached
   }
 })
 
+test('a batch read hashes each token once, however often the member names it', async () => {
+  const id = stored(dc1, MANAGEMENT)?.AccessorID ?? assert.fail()
+  const args = { AccessorIDs: [id, id, id.toUpperCase()], Token: CREDENTIAL }
+  assert.equal((await rpc('dc3', dc1, 'ACL.TokenBatchRead', args)).Tokens.length, 1)
+})
+
 test('the member receives an assertion in place of a token, which is useless elsewhere', async () => {
   const { SecretID: Token } = await newToken({ Policies: [{ ID: GLOBAL_MANAGEMENT_ID }] })
   dc1.sent.length = 0
