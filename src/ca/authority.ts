@@ -49,6 +49,8 @@ export interface MemberFacts {
   useOf(rootId: string): 'yes' | 'no' | 'unknown'
   /** Returns the key IDs of the CAs that a member's servers and proxies use. */
   keyIdsInUse(datacenter: string): readonly string[]
+  /** Whether a server of any member runs a release of Hanse that does not know named intermediates. */
+  hasEarlierRelease(): boolean
   /** Enters a datacenter that the record does not have yet. */
   registered(trust: FederationTrust, datacenter: string): FederationTrust
 }

@@ -104,7 +104,9 @@ export function signIntermediate<S extends CACore>(
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
   const isMember = isSecondary && trust !== undefined && activeMember(trust, datacenter) !== undefined
-  if (isMember && (acceptsName || trust.IssuerBinding === 'enforced')) {
+  // With `auto_encrypt`, an earlier release takes any leaf of a named intermediate for a certificate of the servers' CA.
+  const mayName = acceptsName && (Boolean(trust?.IssuerBinding) || !context.members?.hasEarlierRelease())
+  if (isMember && (mayName || trust.IssuerBinding === 'enforced')) {
     checkIssuerRate(trust, datacenter, authority.rootId, context.nowMs)
     const issued = issueNamed(state, authority, { datacenter, publicKey: request.publicKey, trust }, context)
     return { state: issued.state, effects: [...issued.stored, issued.recorded, replyOk(requestId, issued.certPem)] }

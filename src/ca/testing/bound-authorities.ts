@@ -13,6 +13,7 @@ import { Authorities, makeKey } from './fixture.ts'
 export class BoundAuthorities extends Authorities {
   trusting: ReturnType<MemberFacts['trustOf']> = 'some'
   using: ReturnType<MemberFacts['useOf']> = 'no'
+  hasEarlierRelease = false
 
   /** @param others - further members, which have no CA in the fixture */
   constructor(IssuerBinding: string, others: readonly string[] = []) {
@@ -24,6 +25,7 @@ export class BoundAuthorities extends Authorities {
         trustOf: () => this.trusting,
         useOf: () => this.using,
         keyIdsInUse: () => [],
+        hasEarlierRelease: () => this.hasEarlierRelease,
         registered: (trust) => trust,
       },
     }
