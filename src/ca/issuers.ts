@@ -112,6 +112,15 @@ export function withIssuer(trust: FederationTrust, added: NewIssuer): Federation
   })
 }
 
+/** Makes every member replace the issuers that it has now. */
+export function withIssuersOutdated(trust: FederationTrust): FederationTrust {
+  const Members = (trust.Members ?? []).map((member) => ({
+    ...member,
+    Issuers: member.Issuers?.map((issuer) => ({ ...issuer, Outdated: true })) ?? null,
+  }))
+  return { ...trust, Members }
+}
+
 /** Starts to bind service certificates to their datacenter's issuers, unless that has begun already. */
 export function withIssuerBinding(trust: FederationTrust): FederationTrust {
   return trust.IssuerBinding === '' ? { ...trust, IssuerBinding: 'preparing' } : trust

@@ -128,10 +128,8 @@ function renewAtMs({ signer }: StagedSigner, root: SigningAuthority): number {
 /** Whether one of the primary's own intermediates is listed, is under the active root, and needs no renewal. */
 function isCurrent(state: CACore, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
   if (!issuer || !state.authority || issuer.rootId !== state.authority.rootId) return false
-  return (
-    listedIssuer(trust, state.datacenter, issuer.signer.certPem) !== undefined &&
-    nowMs < renewAtMs(issuer, state.authority)
-  )
+  const entry = listedIssuer(trust, state.datacenter, issuer.signer.certPem)
+  return entry !== undefined && !entry.Outdated && nowMs < renewAtMs(issuer, state.authority)
 }
 
 function needsOwnIssuer(state: CACore, context: CAStepContext): boolean {

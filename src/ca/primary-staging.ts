@@ -9,6 +9,7 @@ import { X509Certificate } from 'node:crypto'
 import { CAConfiguration, type CARoot, type FederationTrust, maxPathLength, type Signer } from '#codec'
 import { type CACore, type CAEffect, type CAStepContext, MAX_ROOTS, type Step, storeEffect } from './authority.ts'
 import { caRootRecord, certificateId } from './certificates.ts'
+import { withIssuersOutdated } from './issuers.ts'
 import { trustDomainOf } from './names.ts'
 import { ownTrust } from './primary-issuers.ts'
 import { installRoot, keyHashOf, otherRoots, retiredRoots, signsWithRoot, withoutRoots } from './primary-roots.ts'
@@ -198,6 +199,12 @@ export function advanceRotation<S extends CACore>(state: S, request: RotationReq
     if (dropped.length === 0) return { state, effects: [] }
     const next = withoutRoots(state, dropped, context.nowMs)
     return { state: next, effects: [storeEffect(next), ...dropEffects(state, dropped, context)] }
+  }
+  // Only the operator can replace a root that comes from files, and only a stolen key is a reason to wait for that.
+  if (context.files && !compromised) {
+    const rotation = { id, compromised, isReleased: true, isDone: true, oldKeys: [] }
+    const next = { ...state, staging: { ...state.staging, rotation } }
+    return { state: next, effects: [storeEffect(next), { kind: 'store-trust', change: withIssuersOutdated }] }
   }
   const isReleased = step !== 'distribute'
   if (known?.id === id && (known.isReleased || !isReleased)) return { state, effects: [] }

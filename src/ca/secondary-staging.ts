@@ -21,12 +21,14 @@ export function isInListingGrace({ listingGraceUntilMs }: Secondary, nowMs: numb
 }
 
 /**
- * Whether the intermediate in use must be replaced because the record does not list it: it is from before the primary
- * named intermediates, or the primary was restored from an older snapshot.
+ * Whether the intermediate in use must be replaced because the record lists it as outdated, or does not list it: it is
+ * from before the primary named intermediates, or the primary was restored from an older snapshot.
  */
 export function needsListedIssuer(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
   const certPem = leafSignerOf(state)?.signer.certPem
-  if (!trust?.IssuerBinding || certPem === undefined || listedIssuer(trust, state.datacenter, certPem)) return false
+  if (!trust?.IssuerBinding || certPem === undefined) return false
+  const entry = listedIssuer(trust, state.datacenter, certPem)
+  if (entry) return entry.Outdated
   return subjectOf(certPem) === '' || !isInListingGrace(state, nowMs)
 }
 

@@ -163,12 +163,28 @@ test('a CA that cannot cross-sign its successor gives silent members time, and o
   assert.match(rootFilesProblem(all.primary, first.signer, all.moment) ?? '', /already been replaced/)
 })
 
-test('with files, a rotation waits for a new key, and a renewal with the old key is still applied', () => {
+test('with files, a rotation keeps the root and replaces every intermediate once', () => {
+  const all = new BoundAuthorities('enforced')
+  all.trusting = 'all'
+  const { signer } = supply(all)
+  all.settle()
+  all.releaseIssuers()
+  const signers = () => [all.signer('dc1'), all.signer('dc2')]
+  const before = signers()
+  all.rotate('distribute')
+  assert.deepEqual([progress(all), signers()], ['active', before])
+  rotateFully(all, 'r1')
+  assert.equal(all.primary.authority?.signer, signer)
+  for (const [at, name] of ['dc1', 'dc2'].entries())
+    assert.deepEqual(all.subjects(name).slice(1), [before[at], all.signer(name)])
+})
+
+test('with files, a compromised rotation waits for a new key, but applies a renewal with the old key', () => {
   const all = new BoundAuthorities('enforced')
   all.trusting = 'all'
   const { key } = supply(all)
   all.settle()
-  all.rotate('activate')
+  all.rotate('activate', 'r1', true)
   const renewed = supply(all, { key, days: 120 })
   all.settle()
   assert.deepEqual([progress(all), all.primary.authority?.signer], ['needs files', renewed.signer])

@@ -19,6 +19,8 @@ export const MeshIssuer = struct('MeshIssuer', {
   Released: bool,
   /** When the datacenter first reported that all of its servers sign with a later issuer. */
   ReplacedAt: time,
+  /** Whether a rotation that keeps the root asks the datacenter to replace this issuer. */
+  Outdated: bool,
 })
 export type MeshIssuer = ReturnType<typeof MeshIssuer.of>
 

@@ -7,7 +7,7 @@ import type { RotationWait } from '#codec'
 import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { type ServerCheck, waitingFor } from '../waits.ts'
-import { onceComplete, trustsRoot, usesOnly, waitingForReporting, withLagging } from './usage.ts'
+import { onceComplete, trustsRoot, usesNoOutdatedIssuer, usesOnly, waitingForReporting, withLagging } from './usage.ts'
 
 const BLOCKERS = {
   starting: 'the CA has not created the new root yet',
@@ -36,6 +36,7 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
       return own('the new root is not active yet, so that datacenters that do not report can fetch it')
     }
     if (step === 'distribute') return []
+    if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, usesNoOutdatedIssuer)
     if (step === 'activate') return waits(run, usesOnly(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
     return run.compromised ? waits(run, hasDropped(core.requireRecord().DroppedRoots ?? [])) : []
   }
@@ -61,6 +62,9 @@ function hasDropped(rootIds: readonly string[]): ServerCheck {
 }
 
 function remainingSteps(core: TrustCore, ca: CADriver, compromised: boolean): readonly string[] {
+  if (ca.hasRootFiles && !compromised) {
+    return ['The mesh CA comes from files, so only its intermediates change. To change the CA, replace the files.']
+  }
   const steps: string[] = []
   if (ca.hasRootFiles) {
     steps.push(

@@ -46,6 +46,14 @@ export function usesOnly(roots: readonly CARoot[]): ServerCheck {
   })
 }
 
+/** Checks that a server signs with a listed issuer, and that neither that issuer nor any of its leaves is outdated. */
+export const usesNoOutdatedIssuer: ServerCheck = onceComplete((server, { Issuers }) => {
+  const current = (Issuers ?? []).filter(({ Outdated }) => !Outdated).map(issuerKeyId)
+  if (!current.includes(server.SigningKeyID)) return 'still signs with an old intermediate'
+  const isDone = (server.Proxies.LeafAuthorityKeyIDs ?? []).every((keyId) => current.includes(keyId))
+  return isDone ? undefined : withLagging('still has leaf certificates from an old intermediate', server)
+})
+
 /** Returns the key IDs of the CAs that a member's servers sign with, or that its leaves come from. */
 export function keyIdsInUse(report: MemberReport | undefined): readonly string[] {
   return (report?.Servers ?? []).flatMap(({ SigningKeyID, Proxies }) => [
