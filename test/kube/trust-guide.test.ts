@@ -117,8 +117,12 @@ test('after a leak, the controllers replace their management tokens', async (t) 
     isAccepted(dc1, replication),
   ]
   const leaked = tokens()
-  await withoutFailedCalls(clusters, t, () => run(/-compromised/))
-  run(/ rm \/tmp\/new.token$/)
+  await withoutFailedCalls(clusters, t, async () => {
+    run(/-compromised/)
+    run(/ rm \/tmp\/new.token$/)
+    run(/-delete-auth-methods/)
+    await untilHealthy(clusters, dc1, dc2)
+  })
   assert.deepEqual(accepted(tokens()), [true, true, true])
   restartEverything(clusters, dc1, dc2)
   await untilAnswered(clusters)
