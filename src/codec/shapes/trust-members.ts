@@ -26,9 +26,11 @@ export const TrustRecordRequest = struct('TrustRecordRequest', {
 })
 export type TrustRecordRequest = ReturnType<typeof TrustRecordRequest.of>
 
+/** The primary's trust record, as a member replicates it. */
 export const TrustRecordReply = struct('TrustRecordReply', { Trust: pointer(FederationTrust), Digest: string })
 export type TrustRecordReply = ReturnType<typeof TrustRecordReply.of>
 
+/** Delivers a member's report to the primary. */
 export const MemberReportRequest = struct('MemberReportRequest', { ...memberRequest, Report: MemberReport })
 export type MemberReportRequest = ReturnType<typeof MemberReportRequest.of>
 
@@ -39,6 +41,7 @@ export const RemoveMemberBody = struct('RemoveMemberBody', { Datacenter: string 
 export const RemoveMemberRequest = struct('RemoveMemberRequest', { Datacenter: string, Token: string, Member: string })
 export type RemoveMemberRequest = ReturnType<typeof RemoveMemberRequest.of>
 
+/** The result of an eviction or a leave. */
 export const RemovedMember = struct('RemovedMember', {
   Datacenter: string,
   /** "evicted" or "left". */

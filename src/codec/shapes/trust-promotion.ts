@@ -12,6 +12,7 @@ export type PromotionNotice = ReturnType<typeof PromotionNotice.of>
 export const PromotionRequest = struct('PromotionRequest', { Notice: pointer(PromotionNotice) })
 export type PromotionRequest = ReturnType<typeof PromotionRequest.of>
 
+/** A datacenter's response in an exchange of promotion notices. */
 export const PromotionReply = struct('PromotionReply', {
   /** The receiver's latest promotion, after it has considered the sender's. */
   Notice: pointer(PromotionNotice),
@@ -29,6 +30,7 @@ export const ReplicaProgress = struct('ReplicaProgress', {
 })
 export type ReplicaProgress = ReturnType<typeof ReplicaProgress.of>
 
+/** Asks a secondary for its `ReplicaState`. */
 export const ReplicaStateRequest = struct('ReplicaStateRequest', {
   /** Whether to replicate everything that the primary has first. Only the primary may ask for that. */
   CatchUp: bool,
@@ -59,12 +61,15 @@ const promoteFields = {
   Force: bool,
 }
 
+/** The body of `PUT /v1/federation/promote`. */
 export const PromoteBody = struct('PromoteBody', promoteFields)
 export type PromoteBody = ReturnType<typeof PromoteBody.of>
 
+/** A `PromoteBody` with the caller's token, as servers forward it. */
 export const PromoteRequest = struct('PromoteRequest', { ...promoteFields, Token: string })
 export type PromoteRequest = ReturnType<typeof PromoteRequest.of>
 
+/** The result of a promotion. */
 export const PromoteReply = struct('PromoteReply', {
   Primary: string,
   Epoch: uint,

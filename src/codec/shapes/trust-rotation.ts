@@ -47,6 +47,7 @@ export const RotationStatusRequest = struct('RotationStatusRequest', {
 })
 export type RotationStatusRequest = ReturnType<typeof RotationStatusRequest.of>
 
+/** The response of `/v1/federation/rotation`. */
 export const RotationStatus = struct('RotationStatus', {
   /** The rotation that is in progress, or the last one. */
   Rotation: pointer(Rotation),
@@ -68,5 +69,6 @@ const rotateBody = {
 export const RotateBody = struct('RotateBody', rotateBody)
 export type RotateBody = ReturnType<typeof RotateBody.of>
 
+/** Asks the primary for a rotation. */
 export const RotateRequest = struct('RotateRequest', { Datacenter: string, Token: string, ...rotateBody })
 export type RotateRequest = ReturnType<typeof RotateRequest.of>

@@ -15,6 +15,7 @@ const check = {
 export const SecretsCheck = struct('SecretsCheck', check)
 export type SecretsCheck = ReturnType<typeof SecretsCheck.of>
 
+/** Stores a Kubernetes controller's check of its Secrets. */
 export const SecretsCheckRequest = struct('SecretsCheckRequest', {
   Token: string,
   ...check,
@@ -23,9 +24,11 @@ export const SecretsCheckRequest = struct('SecretsCheckRequest', {
 })
 export type SecretsCheckRequest = ReturnType<typeof SecretsCheckRequest.of>
 
+/** Asks a datacenter for its `SecretsStatus`. */
 export const SecretsStatusRequest = struct('SecretsStatusRequest', { Token: string })
 export type SecretsStatusRequest = ReturnType<typeof SecretsStatusRequest.of>
 
+/** The progress of a rotation, and how far a datacenter's Kubernetes Secrets have followed it. */
 export const SecretsStatus = struct('SecretsStatus', {
   /** The rotation that is in progress, or the last one. */
   Rotation: pointer(Rotation),

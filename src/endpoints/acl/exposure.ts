@@ -46,6 +46,7 @@ function arePrivileged(rules: string): boolean {
 const privilegedPolicies = new WeakMap<ACLPolicy, boolean>()
 let privilegedTemplates: readonly string[] | undefined
 
+/** Whether a policy's rules are privileged. The result is cached, because it takes parsing the rules. */
 export function isPrivilegedPolicy(policy: ACLPolicy): boolean {
   const isPrivileged = privilegedPolicies.get(policy) ?? arePrivileged(policy.Rules)
   privilegedPolicies.set(policy, isPrivileged)
@@ -95,10 +96,12 @@ export function markExposure(tx: WriteTx, { ID, At }: TokenExposure, { inPrimary
   tx.putTrustSecret(CUTOFF, [ID, At, inPrimary ? 'primary' : 'secondary', restoreMarker(tx)].join(' '))
 }
 
+/** Deletes this datacenter's cutoff, after which nothing counts as exposed. */
 export function clearExposure(tx: WriteTx): void {
   tx.deleteTrustSecret(CUTOFF)
 }
 
+/** Returns this datacenter's cutoff; undefined if no compromise is recorded. */
 export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
   // The read by key makes the cutoff a condition of a commit. Without a cutoff, the caller watches only that key.
   const [stored] = tx.trustSecrets.get(CUTOFF) === undefined ? [] : tx.trustSecrets.withPrefix(CUTOFF)
@@ -107,6 +110,7 @@ export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
   return { id, at, index: stored.ModifyIndex, wasPrimary: role === 'primary', isRestored: marker !== restoreMarker(tx) }
 }
 
+/** Whether a token existed before the cutoff, so that the thief may have read or created it. */
 export function isExposedToken(token: ACLToken, { index, at, wasPrimary, isRestored }: ExposureCutoff): boolean {
   // The index of a replica says only when the replica arrived.
   if (isRestored || !(token.Local || wasPrimary)) return Date.parse(token.CreateTime) < Date.parse(at)

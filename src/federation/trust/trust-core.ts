@@ -38,6 +38,7 @@ export type TrustTask = (signal: AbortSignal) => void
 /** Supplies some fields of this server's report. */
 export type ReportSource = () => Partial<ServerTrustReport>
 
+/** What the components of federation trust share on one server. */
 export interface TrustCore {
   readonly datacenter: string
   readonly nodeName: string
