@@ -2,7 +2,7 @@
  * `hanse agent`: runs a server until a signal or `hanse leave` stops it. SIGHUP reloads the configuration.
  */
 import { flushCompileCache } from 'node:module'
-import type { Agent, LoadedConfig, LogRotation } from '#agent'
+import type { Agent, AuditLogConfig, LoadedConfig } from '#agent'
 import {
   aborted,
   CONSUL_VERSION,
@@ -65,7 +65,7 @@ async function serve(
     following?.cancel()
   }
   print(`==> Starting Hanse agent ${HANSE_VERSION} (Consul ${CONSUL_VERSION})`)
-  const openAuditLog = ({ file, rotation }: { file: string; rotation: LogRotation }) =>
+  const openAuditLog = ({ file, rotation }: AuditLogConfig) =>
     file === '-'
       ? { write: logOutput(stdout), close() {} }
       : withFile(file, () => new LogFile(file, rotation, systemClock))

@@ -36,8 +36,9 @@ export class EffectivePrimary {
   constructor(dataDir: string, configured: () => Configured, log: Logger) {
     this.#path = join(dataDir, 'primary.json')
     this.#configured = configured
-    this.#configuredName = configured().primaryDatacenter
-    this.#setting = configured().namesPrimary ? this.#configuredName : ''
+    const config = configured()
+    this.#configuredName = config.primaryDatacenter
+    this.#setting = config.namesPrimary ? this.#configuredName : ''
     this.#log = log
     this.#cached = readCached(this.#path)
     if (this.#cached && !this.#isEdited) this.#stored = { Datacenter: this.#cached.Primary, Gateways: [] }

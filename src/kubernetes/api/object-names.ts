@@ -39,7 +39,7 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
     bootstrapToken: orGenerated(acls.bootstrapToken, key(`${name}-bootstrap-acl-token`, 'token')),
     replicationToken: orGenerated(acls.replicationToken, key(`${name}-acl-replication-acl-token`, 'token')),
     localManagementToken: key(`${name}-local-management-acl-token`, 'token'),
-    invitation: orGenerated(invitation, key('', 'invitation')),
+    invitation: key(invitation.secretName, invitation.secretKey || 'invitation'),
     federation: `${name}-federation`,
     webhookCert: `${name}-controller-webhook-cert`,
     authMethod: `${name}-auth-method`,
