@@ -10,6 +10,8 @@ export { barConfiguredToken } from './acl/configured-tokens.ts'
 export {
   clearExposure,
   exposureCutoff,
+  exposureGuard,
+  isExposedLogin,
   isExposedMethod,
   isExposedToken,
   isPrivilegedPolicy,
