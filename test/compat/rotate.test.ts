@@ -124,7 +124,7 @@ test('`rotate all` finishes without a failed call although the command and the p
 
 test('with -compromised, the rotation waits for a datacenter that is away, and ends stolen tokens and certificates', async () => {
   const [dc1, dc2] = [world.datacenter('dc1'), world.datacenter('dc2')]
-  // All of this is open to whoever has a replication token.
+  // All of this is open to any client with a replication token.
   const body = { Policies: [{ Name: 'global-management' }] }
   for (const each of [dc1, dc2]) await each.client.expect('PUT', '/v1/acl/token', { body: { ...body, Local: true } })
   await dc1.client.expect('PUT', '/v1/acl/token', { body })

@@ -256,7 +256,7 @@ export function compareFederationStates(
   const copied = new Map(local.map((state) => [state.Datacenter, state]))
   const isCurrent = (state: FederationState) => {
     const copy = copied.get(state.Datacenter)
-    // After a promotion, the copy's index is one of the previous primary, and may be equal by chance.
+    // After a promotion, the copy's index is one of the previous primary, and may happen to be equal.
     if (copy?.UpdatedAt !== state.UpdatedAt) return false
     // A copy that an earlier release made lacks the Kubernetes Services.
     return copy.PrimaryModifyIndex === state.ModifyIndex && !(state.KubernetesServices && !copy.KubernetesServices)

@@ -84,7 +84,7 @@ test('only a valid global token that manages the primary can sign', async () => 
   assert.match(refusalOf(notice('dc2', 1, { AccessorID: uuid(random) })) ?? '', /is not replicated/)
 })
 
-test('a promotion of a former member, or with absurd fields, is refused whoever has signed it', () => {
+test('a promotion of a former member, or with absurd fields, is refused regardless of its signer', () => {
   assert.equal(malformation(trust, notice('dc2', 1)), undefined)
   assert.match(malformation(trust, notice('dc3', 1)) ?? '', /no longer a member/)
   assert.match(malformation(trust, notice('dc2', 2 ** 50)) ?? '', /epoch/)
