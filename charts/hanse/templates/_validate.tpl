@@ -143,7 +143,14 @@ defaults from the previously installed chart.
 {
   "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
     "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
-  "server": {"exposeService": {"nodePort": {}}}, "ui": {"service": {"enabled": true, "nodePort": {}}},
+  "server": {
+    "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false},
+    "backup": {
+      "recipients": [], "interval": "1h", "retain": 48, "persistentVolumeClaim": "",
+      "s3": {"bucketURL": "", "region": "us-east-1", "prefix": "", "credentialsSecret": ""}
+    }
+  },
+  "ui": {"service": {"enabled": true, "nodePort": {}}},
   "meshGateway": {"proxy": "Envoy"}, "controller": {"webhookPort": 9443},
   "ingressGateways": {
     "defaults": {
