@@ -19,6 +19,8 @@ const SERVER_FILES = [
   'connect/proxy-run.ts',
   'connect/sidecar-run.ts',
   'federation/import.ts',
+  'federation/invited-files.ts',
+  'federation/join.ts',
   'federation/secret.ts',
   'up.ts',
 ]

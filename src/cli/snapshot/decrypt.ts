@@ -2,7 +2,6 @@
  * `hanse snapshot decrypt`: turns a scheduled backup into a snapshot file.
  */
 import { open, readFile } from 'node:fs/promises'
-import { decryptBackup } from '#backup'
 import { messageOf } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -22,6 +21,7 @@ export const command: Command = {
     const unreadable = (path: string) => (error: unknown) => {
       throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
     }
+    const { decryptBackup } = await import('#backup')
     const keys = await readFile(keyPath, 'utf8').catch(unreadable(keyPath))
     const backup = await open(backupPath).catch(unreadable(backupPath))
     try {

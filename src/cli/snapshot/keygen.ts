@@ -2,7 +2,6 @@
  * `hanse snapshot keygen`: creates the key pair for scheduled backups.
  */
 import { writeFile } from 'node:fs/promises'
-import { generateBackupKey } from '#backup'
 import { codeOf, messageOf } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -20,6 +19,7 @@ export const command: Command = {
   flags: {},
   async run(context) {
     const [path = ''] = context.args
+    const { generateBackupKey } = await import('#backup')
     const { identity, recipient } = await generateBackupKey()
     const options = { flag: 'wx', mode: OWNER_ONLY, flush: true }
     await writeFile(path, `# public key: ${recipient}\n${identity}\n`, options).catch((error: unknown) => {
