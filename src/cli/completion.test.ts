@@ -20,7 +20,21 @@ function offered(...words: readonly string[]): readonly string[] {
 
 test('completion bash offers commands, their subcommands and their flags', () => {
   assert.deepEqual(offered('fed'), ['federation'])
-  assert.deepEqual(offered('federation', ''), ['follow-primary', 'import', 'secret', 'status'])
+  assert.deepEqual(offered('federation', ''), [
+    'evict',
+    'exposed',
+    'follow-primary',
+    'grant',
+    'import',
+    'invite',
+    'join',
+    'leave',
+    'members',
+    'promote',
+    'rotate',
+    'secret',
+    'status',
+  ])
   assert.deepEqual(offered('acl', 'token', 'cr'), ['create'])
   assert.deepEqual(offered('federation', 'import', '-co'), ['-config-dir'])
   assert.deepEqual(offered('federation', 'import', 'secret.yaml', '-d'), ['-days', '-dc', '-domain'])

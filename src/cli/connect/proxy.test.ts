@@ -19,7 +19,10 @@ for (const { what, words, answers } of [
   {
     what: 'a sidecar',
     words: ['-sidecar-for', 'web'],
-    answers: { 'GET /v1/agent/services': { body: { 'web-proxy': SIDECAR } }, [`GET ${PATH}/web-proxy`]: UNKNOWN },
+    answers: {
+      'GET /v1/agent/services': { body: { 'web-proxy': SIDECAR } },
+      [`GET ${PATH}/web-proxy?checks-issuers=true`]: UNKNOWN,
+    },
   },
 ]) {
   test(`${what} exits with a hint against a Consul server, and registers nothing there`, async () => {
