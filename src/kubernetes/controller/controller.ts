@@ -35,14 +35,14 @@ import { reconcileGossipKey } from './gossip-key.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
-import { probeLogin, probeSecondaries } from './login-probe.ts'
+import { deleteObsoleteAuthMethods, probeLogin, probeSecondaries } from './login-probe.ts'
 import { podRegistrationSettingsOf } from './pod-release.ts'
 import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 import { reconcileReplicationToken } from './replication-token.ts'
 import { Secrets } from './secrets.ts'
-import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
+import { type ControllerSettings, isInvited, isSecondary, mayFederate, type SecretKey } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
 import { hasIssuedServerCA, readMembers } from './trust-api.ts'
 import { startTrustTasks } from './trust-tasks.ts'
@@ -232,15 +232,16 @@ class Leader {
       })
     }
     const { datacenter } = settings
-    if (isInvited(settings)) return
-    if (!isSecondary(settings)) {
-      if (!settings.federation.createSecret) return
+    // Any release can become the primary, and converted secondaries remain after the federation secret is turned off.
+    if (mayFederate(settings)) {
       this.#tasks.start('logins from other datacenters', 30 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise
-        if (this.#tasks.primary.isHere) await probeSecondaries(this.#tasks.management(), datacenter)
+        if (!this.#tasks.primary.isHere) return
+        await deleteObsoleteAuthMethods(this.#tasks.management())
+        if (settings.federation.createSecret) await probeSecondaries(this.#tasks.management(), datacenter)
       })
-      return
     }
+    if (isInvited(settings) || !isSecondary(settings)) return
     const logins = this.#tasks.start(`logins in datacenter "${settings.primaryDatacenter}"`, MINUTE_MS, async () => {
       const { inPrimary } = desiredAcl(settings)
       await this.#tasks.localAclReady.promise

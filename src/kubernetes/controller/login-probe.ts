@@ -49,25 +49,32 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }
 
+/** Returns the datacenters that have an auth method in the primary. */
+async function secondariesWithAuthMethod(client: HttpClient): Promise<readonly string[]> {
+  return (await client.get(AUTH_METHODS)).flatMap(({ Name }) =>
+    Name.startsWith(SECONDARY_METHOD_PREFIX) ? [Name.slice(SECONDARY_METHOD_PREFIX.length)] : [],
+  )
+}
+
+/** Deletes the auth method of each converted or removed secondary, and with it the global tokens that it has issued. */
+export async function deleteObsoleteAuthMethods(client: HttpClient): Promise<void> {
+  const obsolete = await readDatacentersWithoutGlobalTokens(client)
+  if (obsolete.length === 0) return
+  for (const secondary of await secondariesWithAuthMethod(client)) {
+    const { path } = authMethodNamed(`${SECONDARY_METHOD_PREFIX}${secondary}`)
+    if (obsolete.includes(secondary)) await client.expect('DELETE', path)
+  }
+}
+
 /**
- * Runs probeLogin() for every secondary that has an auth method in the primary. Deletes the auth method of a secondary
- * that has been converted or removed, and with it the global tokens that the method has issued.
+ * Runs probeLogin() for every secondary that has an auth method in the primary.
  * @throws LOGINS_UNCHECKED for the first secondary that fails
  */
 export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
-  const names = (await client.get(AUTH_METHODS))
-    .map(({ Name }) => Name)
-    .filter((name) => name.startsWith(SECONDARY_METHOD_PREFIX))
-  const obsolete = names.length === 0 ? [] : await readDatacentersWithoutGlobalTokens(client)
-  const probes = names.map(async (name) => {
-    if (obsolete.includes(name.slice(SECONDARY_METHOD_PREFIX.length))) {
-      return void (await client.expect('DELETE', authMethodNamed(name).path))
-    }
-    const { Config } = await client.get(authMethodNamed(name))
+  const probes = (await secondariesWithAuthMethod(client)).map(async (secondary) => {
+    const { Config } = await client.get(authMethodNamed(`${SECONDARY_METHOD_PREFIX}${secondary}`))
     const jwt = Config?.ServiceAccountJWT
-    if (typeof jwt === 'string') {
-      await probeLogin(client, { primary, secondary: name.slice(SECONDARY_METHOD_PREFIX.length), jwt })
-    }
+    if (typeof jwt === 'string') await probeLogin(client, { primary, secondary, jwt })
   })
   const failed = (await Promise.allSettled(probes)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
