@@ -244,9 +244,9 @@ test('one value turns on backups, and the servers accept the settings for a volu
   const recipients = [recipient]
   assert.equal((await settingsOf({})).backup, undefined)
   assert.equal((await settingsOf({ backup: { recipients } })).backup?.directory, '/consul/data/backups')
-  const s3 = { bucketURL: 'https://backups.s3.example', credentialsSecret: 's3' }
+  const s3 = { bucketURL: 'https://backups.s3.example', prefix: 'hanse/', credentialsSecret: 's3' }
   const all = await settingsOf({
-    backup: { recipients, persistentVolumeClaim: 'backups', s3 },
+    backup: { recipients, interval: '1h0m0s', persistentVolumeClaim: 'backups', s3 },
     auditLog: { enabled: true },
   })
   assert.deepEqual(
@@ -254,6 +254,15 @@ test('one value turns on backups, and the servers accept the settings for a volu
     ['/consul/backups', s3.bucketURL, '-'],
   )
   await assert.rejects(render({ server: { backup: { s3 } } }), /backups need server\.backup\.recipients/)
+  // The servers would not start with these.
+  for (const [key, value] of [
+    ['bucketURL', 's3://backups'],
+    ['bucketURL', 'https://id:secret@backups.s3.example'],
+    ['prefix', '/hanse/'],
+  ] as const) {
+    const backup = { recipients, s3: { ...s3, [key]: value } }
+    await assert.rejects(render({ server: { backup } }), new RegExp(`server.backup.s3.${key} must be`))
+  }
   await assert.rejects(
     render({ server: { backup: { recipients: [identity] } } }),
     (error) => /must list public keys/.test(String(error)) && !String(error).includes(identity),

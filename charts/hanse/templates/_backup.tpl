@@ -9,11 +9,19 @@
 {{- fail "server.backup.recipients must list public keys of the form \"age1…\", as printed by \"hanse snapshot keygen\"" -}}
 {{- end -}}
 {{- end -}}
-{{- if not (regexMatch "^([0-9]+[hms])*[1-9][0-9]*[hms]$" (toString $values.interval)) -}}{{- fail "server.backup.interval must be a duration such as \"1h\"" -}}{{- end -}}
+{{- if gt (len $values.recipients) 16 -}}{{- fail "server.backup.recipients must not list more than 16 keys" -}}{{- end -}}
+{{- if not (regexMatch "^([0-9]+[hms])*[1-9][0-9]*[hms]([0-9]+[hms])*$" (toString $values.interval)) -}}{{- fail "server.backup.interval must be a duration such as \"1h\"" -}}{{- end -}}
 {{- if or (lt (int $values.retain) 1) (gt (int $values.retain) 10000) -}}{{- fail "server.backup.retain must be between 1 and 10000" -}}{{- end -}}
 {{- $backup := dict "recipients" $values.recipients "interval" $values.interval "retain" (int $values.retain) -}}
 {{- if $values.persistentVolumeClaim -}}{{- $_ := set $backup "directory" "/consul/backups" -}}{{- end -}}
 {{- if $values.s3.bucketURL -}}
+{{- if not (regexMatch "^https?://[^/@?#\\s]+(/[^?#\\s]*)?$" (toString $values.s3.bucketURL)) -}}
+{{- fail "server.backup.s3.bucketURL must be an http or https URL without credentials or a query, such as https://BUCKET.s3.eu-west-1.amazonaws.com" -}}
+{{- end -}}
+{{- $prefix := $values.s3.prefix | default "" | toString -}}
+{{- if or (not (regexMatch "^[\\w./-]{0,256}$" $prefix)) (regexMatch "(^|/)\\.*/" $prefix) -}}
+{{- fail "server.backup.s3.prefix must be a relative path of letters, digits, \".\", \"_\" and \"-\"" -}}
+{{- end -}}
 {{- if not $values.s3.credentialsSecret -}}{{- fail "server.backup.s3.bucketURL needs server.backup.s3.credentialsSecret" -}}{{- end -}}
 {{- $_ := set $backup "s3" (dict "bucket_url" $values.s3.bucketURL "region" $values.s3.region "prefix" $values.s3.prefix "credentials_file" "/consul/secrets/backup/credentials") -}}
 {{- end -}}
