@@ -80,7 +80,7 @@ export const kubernetesError = errorTable({
       `Key "${key}" in Secret "${secret}" differs from the gossip key that the servers use: a new server could not join`,
     hint: ({ secret, key, isReceived }: { secret: string; key: string; isReceived: boolean }) =>
       isReceived
-        ? 'apply the federation secret from the primary again; if the key is still different, switch the servers to the key in the secret: "hanse keyring -install", then "-use"'
+        ? 'copy "gossipEncryptionKey" from the federation secret in the primary; if the key is still different, switch the servers to the key in the secret: "hanse keyring -install", then "-use"'
         : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to use a different key, first rotate the gossip key with "hanse keyring"`,
   },
   GOSSIP_KEY_UNKNOWN: {
@@ -94,7 +94,7 @@ export const kubernetesError = errorTable({
     message: ({ secret, key }: { secret: string; key: string }) =>
       `The servers do not recognize the token "${key}" in Secret "${secret}"`,
     hint: () =>
-      "apply the primary's federation secret again; a new secondary accepts the token once it has reached the primary",
+      "copy the token from the primary's federation secret; a new secondary accepts the token once it has reached the primary",
   },
   CLUSTERS_UNFIT: {
     status: 400,

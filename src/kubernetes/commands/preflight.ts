@@ -322,7 +322,7 @@ async function checkSecondary(
     } else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {
       const hint =
-        "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the federation secret from the primary again"
+        "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the key serverConfigJSON from the primary's federation secret"
       findings.push(warning('primary', `not reachable from this machine at ${gateways}`, hint))
     }
   }

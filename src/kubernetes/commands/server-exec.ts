@@ -63,7 +63,7 @@ function unusableToken(settings: ControllerSettings, { secretName, secretKey }: 
     }
   }
   const hint = isSecondary(settings)
-    ? "apply the primary's federation secret again; a new secondary accepts the token once it has reached the primary"
+    ? "copy the token from the primary's federation secret; a new secondary accepts the token once it has reached the primary"
     : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`
   return { level: 'problem', what: 'ACLs', text, hint }
 }
