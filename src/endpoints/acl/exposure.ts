@@ -126,7 +126,10 @@ export function isExposedMethod(tx: ReadTx, method: ACLAuthMethod, { index }: Ex
 /** Whether a stored token is invalid because it is both exposed and privileged. */
 export function isRevokedByExposure(tx: ReadTx, token: ACLToken): boolean {
   const cutoff = exposureCutoff(tx)
-  return cutoff !== undefined && isExposedToken(token, cutoff) && isPrivilegedToken(tx, token)
+  if (cutoff === undefined || !isExposedToken(token, cutoff)) return false
+  // The anonymous token cannot be replaced, and has no secret to steal. So an operator's update ends its exposure.
+  if (token.AccessorID === ANONYMOUS_ACCESSOR && token.ModifyIndex > cutoff.index) return false
+  return isPrivilegedToken(tx, token)
 }
 
 function subjectOf(jwt: unknown): unknown {
@@ -147,7 +150,8 @@ export function isExposedLogin(tx: ReadTx, method: ACLAuthMethod, bearerToken: s
   const cutoff = exposureCutoff(tx)
   if (cutoff === undefined || !isExposedMethod(tx, method, cutoff) || !isPrivilegedToken(tx, token)) return false
   const isInCluster = method.Type === 'kubernetes' && method.Config?.Host === IN_CLUSTER_API
-  return !isInCluster || subjectOf(bearerToken) === subjectOf(method.Config?.ServiceAccountJWT)
+  const [caller, reviewer] = [bearerToken, method.Config?.ServiceAccountJWT].map(subjectOf)
+  return !isInCluster || typeof caller !== 'string' || caller === reviewer
 }
 
 /**

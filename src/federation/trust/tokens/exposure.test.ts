@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync, randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { GLOBAL_MANAGEMENT_ID } from '#acl'
+import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID } from '#acl'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLTemplatedPolicy, ACLToken } from '#codec'
 import { acl, exposureGuard, isExposedLogin, markExposure, seedAcls } from '#endpoints'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
@@ -99,6 +99,21 @@ test('an exposed token is invalid while it is privileged, even if it is still st
   assert.equal(await manages(dormant.SecretID), true)
 })
 
+test('an operator can give the anonymous token its privileges again', async (context) => {
+  const { state, endpoints, expose } = await primary(context)
+  const grant = (Description: string) =>
+    state.write((tx) => {
+      const anonymous = tx.aclTokens.get(ANONYMOUS_ACCESSOR) ?? assert.fail()
+      tx.putAclToken({ ...anonymous, ...MANAGES, Description, Hash: Buffer.from(Description) })
+    })
+  const manages = async () => (await endpoints.permissionsOf('')).allows.aclWrite()
+  await grant('before')
+  await expose()
+  assert.equal(await manages(), false)
+  await grant('after')
+  assert.equal(await manages(), true)
+})
+
 const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
 
 test('an exposed auth method issues no privileged token until it is kept', async (context) => {
@@ -130,14 +145,15 @@ test('an exposed auth method issues no privileged token until it is kept', async
 
 test("the servers' own cluster is exempt, except for the ServiceAccount whose JWT the thief could read", async (context) => {
   const { state, expose } = await primary(context)
-  const jwt = (sub: string) => `a.${encoded({ sub })}.c`
-  const isRefused = (Host: string, account: string) => {
+  const jwt = (sub?: string) => `a.${encoded({ sub })}.c`
+  const isRefused = (Host: string, account?: string) => {
     const method = ACLAuthMethod.of({ Type: 'kubernetes', Config: { Host, ServiceAccountJWT: jwt('reviewer') } })
     return state.read((tx) => isExposedLogin(tx, method, jwt(account), ACLToken.of(MANAGES))).value
   }
   await expose()
   assert.equal(isRefused('https://kubernetes.default.svc', 'controller'), false)
   assert.equal(isRefused('https://kubernetes.default.svc', 'reviewer'), true)
+  assert.equal(isRefused('https://kubernetes.default.svc'), true)
   assert.equal(isRefused('https://kubernetes.default.svc.example.com', 'controller'), true)
 })
 
