@@ -15,6 +15,7 @@ import {
   ServerTrustReport,
 } from '#codec'
 import { waitingForEnforcement, withIssuersAdvanced } from './issuer-binding.ts'
+import { hasEarlierRelease } from './usage.ts'
 
 const HOUR_MS = 3_600_000
 const FACTS = { rootIds: ['root'], leafTtlMs: HOUR_MS, nowMs: Date.UTC(2027, 0, 1) }
@@ -94,4 +95,18 @@ test('a replaced issuer is pruned after twice the leaf TTL, unless a leaf still 
   assert.equal(issuersOfDc2(withLeaves(marked, two, next), after(2)).length, 2)
   assert.deepEqual(issuersOfDc2(withLeaves(marked, next), after(2)), [marked[1]])
   assert.deepEqual(issuersOfDc2(withLeaves(marked, next), after(9_000)), [], 'both have expired')
+})
+
+test('an earlier release still counts while gossip does not know its servers', () => {
+  const counts = (Unsupported: string, servers: readonly { isHanse: boolean; trust: boolean }[]) =>
+    hasEarlierRelease({
+      trust: FederationTrust.of({ Members: [FederationMember.of({ Status: 'active', Unsupported })] }),
+      reportOf: () => undefined,
+      serversOf: () => servers.map((each) => ({ node: 's', status: 'alive', ...each })),
+    })
+  const recorded = 'server "s" runs an earlier release of Hanse'
+  assert.equal(counts('', [{ isHanse: true, trust: false }]), true)
+  assert.equal(counts(recorded, []), true)
+  assert.equal(counts(recorded, [{ isHanse: true, trust: true }]), false)
+  assert.equal(counts('', []), false)
 })

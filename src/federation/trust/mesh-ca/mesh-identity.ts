@@ -2,7 +2,7 @@
  * Connects the mesh CA to federation trust: the CA learns what the members report, each server reports what it signs
  * with, and the primary's leader advances the issuers in the trust record.
  */
-import { activeMembers, type CADriver, type MemberFacts, readSigningCertificate, subjectOf } from '#ca'
+import { type CADriver, type MemberFacts, readSigningCertificate, subjectOf } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
 import type { ReadTx } from '#state'
 import { watchState } from '../reconcile.ts'
@@ -10,7 +10,7 @@ import { withRegistered } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { withIssuersAdvanced } from './issuer-binding.ts'
 import { meshRootRotation } from './root-rotation.ts'
-import { keyIdsInUse, trustsRoot, useOfRoot, waitingForReporting } from './usage.ts'
+import { hasEarlierRelease, keyIdsInUse, trustsRoot, useOfRoot, waitingForReporting } from './usage.ts'
 
 /** Returns the CA's view of the members. */
 export function memberFacts(core: TrustCore): MemberFacts {
@@ -23,10 +23,7 @@ export function memberFacts(core: TrustCore): MemberFacts {
     },
     useOf: (rootId) => useOfRoot(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
     keyIdsInUse: (datacenter) => keyIdsInUse(core.reportOf(datacenter)),
-    hasEarlierRelease: () =>
-      activeMembers(core.record()).some(({ Datacenter }) =>
-        core.view.serversOf(Datacenter).some(({ isHanse, trust }) => isHanse && !trust),
-      ),
+    hasEarlierRelease: () => hasEarlierRelease(core.view),
     registered: (trust, datacenter) => withRegistered(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
   }
 }

@@ -8,6 +8,15 @@ import { activeMembers, issuerKeyId, keyIdOf } from '#ca'
 import type { CARoot, MemberReport, RotationWait, ServerTrustReport } from '#codec'
 import { type MembersView, type ServerCheck, unsupportedMembers, waitingFor } from '../waits.ts'
 
+/** Whether a member runs an earlier release of Hanse, or may do so. */
+export function hasEarlierRelease(view: MembersView): boolean {
+  return activeMembers(view.trust).some(({ Datacenter, Unsupported }) => {
+    const servers = view.serversOf(Datacenter)
+    // After a start, gossip does not know a member's servers until it reaches them. The record has what it last knew.
+    return servers.length === 0 ? Unsupported !== '' : servers.some(({ isHanse, trust }) => isHanse && !trust)
+  })
+}
+
 /** Like waitingFor(), but leaves out the members that never report. */
 export function waitingForReporting(view: MembersView, check: ServerCheck): readonly RotationWait[] {
   const silent = new Set(unsupportedMembers(view).map(({ Datacenter }) => Datacenter))
