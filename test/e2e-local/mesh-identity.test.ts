@@ -178,4 +178,9 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   await reissued([dc1, dc2], async () => mount(renewed))
   await isActive(renewed)
   assert.deepEqual(await problems(), [])
+
+  // An ordinary rotation must not wait for new files.
+  const [rotate = ''] = new Page('docs/trust/identity.md').commands('hanse federation rotate mesh-root')
+  await reissued([dc1, dc2], async () => assert.match(await hanse(dc1, rotate), /only its intermediates change/))
+  await isActive(renewed)
 })
