@@ -47,11 +47,17 @@ function notice(Primary: string, Epoch: number, fields: Partial<Promotion> = {})
 }
 
 /** Stores the hashed replica of a new token, and signs a promotion of dc2 with that token. */
-async function signedBy(fields: Partial<ACLToken> = {}): Promise<PromotionNotice> {
+async function signedBy(
+  fields: Partial<ACLToken> = {},
+  Primary = 'dc2',
+  MemberID = `id-${Primary}`,
+): Promise<PromotionNotice> {
   const Policies = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
   const token = ACLToken.of({ AccessorID: uuid(random), SecretID: uuid(random), Policies, ...fields })
   await state.write((tx) => tx.putAclToken(hashedToken(token)))
-  return state.read((tx) => signNotice(tx, notice('dc2', 1, { AccessorID: token.AccessorID }), token.SecretID)).value
+  return state.read((tx) =>
+    signNotice(tx, notice(Primary, 1, { AccessorID: token.AccessorID, MemberID }), token.SecretID),
+  ).value
 }
 
 const refusalOf = (promotion: PromotionNotice) =>
@@ -82,6 +88,11 @@ test('only a valid global token that manages the primary can sign', async () => 
   assert.match(refusalOf(await signedBy({ ExpirationTime: '2025-01-01T00:00:00Z' })) ?? '', /has expired/)
   assert.match(refusalOf(await signedBy({ Policies: [{ ID: OWN_POLICY.ID, Name: '' }] })) ?? '', /lacks acl:write/)
   assert.match(refusalOf(notice('dc2', 1, { AccessorID: uuid(random) })) ?? '', /is not replicated/)
+})
+
+test('an evicted datacenter cannot be promoted under another member ID, unlike one that is not known yet', async () => {
+  assert.match(refusalOf(await signedBy({}, 'dc3', 'made-up')) ?? '', /no longer a member/)
+  assert.equal(refusalOf(await signedBy({}, 'dc4')), undefined)
 })
 
 test('a promotion of a former member, or with absurd fields, is refused regardless of its signer', () => {

@@ -7,7 +7,7 @@
  * federation, for one membership, and only until the next promotion.
  */
 import { AuthorizerCache, isExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
-import { activeMember } from '#ca'
+import { activeMember, isFormerMember } from '#ca'
 import type { FederationTrust, PromotionNotice } from '#codec'
 import { type AclPort, expandTokenLinks } from '#endpoints'
 import type { ReadTx } from '#state'
@@ -79,6 +79,8 @@ export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl,
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
+  // An evicted datacenter may still have a token, and can make up a member ID that malformation() does not know.
+  if (isFormerMember(trust, notice.Primary)) return `"${notice.Primary}" is no longer a member of the federation`
   // The permissions in the primary count, because a secondary may write policies that apply to itself.
   const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, trust?.Primary ?? '')
   const allows = new AuthorizerCache(acl).of(policies)
