@@ -45,7 +45,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     'primary-lost': { kind: 'bool', help: 'Promote without the primary, which must not respond' },
     force: {
       kind: 'bool',
-      help: 'With -primary-lost, promote even if the datacenter lags behind, or another secondary still reaches the primary',
+      help: 'With -primary-lost, promote even if the datacenter lags behind, another secondary reaches the primary, or your token expires',
     },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
   },

@@ -73,7 +73,7 @@ function signedNotice(
   { state, acl, clock, permissions }: CallContext,
   { Primary: From, Epoch }: FederationTrust,
   { Datacenter: candidate, ID: MemberID }: FederationMember,
-  { PrimaryLost, Token }: PromoteRequest,
+  { PrimaryLost, Force, Token }: PromoteRequest,
 ): PromotionNotice {
   const wallMs = clock.wallMs()
   const AccessorID = acl.enabled ? permissions.accessor : ''
@@ -83,8 +83,14 @@ function signedNotice(
   return state.read((tx) => {
     const notice = signNotice(tx, unsigned, Token)
     // A secondary that does not replicate tokens leaves the check to the others.
-    const reason = tx.aclTokens.get(AccessorID) && missingAuthorization(tx, notice, { acl, wallMs })
+    const token = tx.aclTokens.get(AccessorID)
+    const reason = token && missingAuthorization(tx, notice, { acl, wallMs })
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
+    // The lost primary verifies the signature when it returns, and nobody knows when that is.
+    if (PrimaryLost && !Force && token?.ExpirationTime) {
+      const reason = `the token expires, and "${From}" would remain a primary if it returned after that: use a token that does not expire, or add -force`
+      throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
+    }
     return notice
   }).value
 }
