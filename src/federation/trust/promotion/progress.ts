@@ -79,7 +79,9 @@ export function storeProgress(core: TrustCore, statuses: () => Statuses, signal:
     // A first round that changes nothing fires no watch, so poll until every index is known.
     if (types.some(([, { Index }]) => Index === 0)) schedule()
     else cancelWatch = watch.onFire(schedule)
-    if (!value || !types.some(([type, { Index, Digest }]) => Index > 0 && value.before[type]?.Digest !== Digest)) return
+    const isStored = (type: string, digest: string) =>
+      value?.before[type]?.Digest === digest && value.before[type].Index > 0
+    if (!value || types.every(([type, { Index, Digest }]) => Index === 0 || isStored(type, Digest))) return
     const stored: StoredProgress = { Epoch: value.Epoch, Types: value.Types }
     const text = JSON.stringify(stored)
     await state
