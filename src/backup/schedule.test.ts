@@ -137,6 +137,19 @@ test('a backup that does not read back is deleted and replaces no good one, and 
   assert.deepEqual(schedule.problems(), [])
 })
 
+test('a backup that can be neither read back nor deleted does not count as a backup', async (t) => {
+  const directory = folder(t)
+  const denied = () => assert.fail('access denied')
+  const writeOnly = { ...directoryDestination(directory, 'n'), read: denied, delete: async () => denied() }
+  const { idle, wake, schedule } = server(t, writeOnly)
+  await idle()
+  assert.equal(await wake(), HOUR_MS - 60_000)
+  await wake()
+  await wake()
+  assert.equal(readdirSync(directory).length, 2)
+  assert.match(schedule.problems()[0]?.Message ?? '', /none is known.*failed verification/)
+})
+
 test('a destination that has never worked is a problem at once', async (t) => {
   const file = join(folder(t), 'file')
   writeFileSync(file, '')

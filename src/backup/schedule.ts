@@ -9,6 +9,7 @@ import type { Readable } from 'node:stream'
 import { type Clock, type Logger, type Metrics, messageOf, type Random, sleep } from '#base'
 import type { Destination } from './destination.ts'
 import { directoryDestination } from './directory.ts'
+import { backupError } from './errors.ts'
 import { type S3Settings, s3Destination } from './s3.ts'
 import { BackupSeries } from './series.ts'
 
@@ -61,6 +62,8 @@ interface Progress {
   newestWallMs: number | undefined
   /** Why the last attempt failed; empty if it succeeded. */
   failure: string
+  /** The backups that have failed verification, and that the destination may still have because deleting failed too. */
+  unverified: readonly string[]
 }
 
 /** Keeps each configured destination supplied with backups. */
@@ -85,6 +88,7 @@ export class BackupSchedule {
       destination,
       newestWallMs: undefined,
       failure: '',
+      unverified: [],
     }))
     this.#startedWallMs = dependencies.clock.wallMs()
   }
@@ -146,10 +150,12 @@ export class BackupSchedule {
         const next = await this.#attempt(progress, hasYielded)
         hasYielded = next.yields
         waitMs = next.waitMs
-        if (!next.yields) progress.failure = ''
+        if (!next.yields && progress.unverified.length === 0) progress.failure = ''
       } catch (error) {
         if (signal.aborted) return
         progress.failure = describeFailure(error)
+        if (backupError.is(error, 'BACKUP_NOT_VERIFIED'))
+          progress.unverified = [...progress.unverified, String(error.facts.name)]
         metrics.count('hanse.backup.failed', 1, { destination })
         log.error('backup failed', { destination: location, error: progress.failure })
       }
@@ -167,8 +173,12 @@ export class BackupSchedule {
     const signal = AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)])
     const series = new BackupSeries(progress.destination, datacenter, id)
     const backups = await series.list(signal)
-    const newest = backups.find(({ wallMs }) => wallMs <= clock.wallMs() + MAX_CLOCK_SKEW_MS)
-    progress.newestWallMs = newest?.wallMs
+    const past = backups.filter(({ wallMs }) => wallMs <= clock.wallMs() + MAX_CLOCK_SKEW_MS)
+    const verified = past.find(({ name }) => !progress.unverified.includes(name))
+    progress.newestWallMs = verified?.wallMs
+    progress.unverified = past.slice(0, verified && past.indexOf(verified)).map(({ name }) => name)
+    // An unverified backup still postpones the next, so that retries do not fill a destination that deletes nothing.
+    const [newest] = past
     const dueInMs = newest === undefined ? 0 : newest.wallMs + intervalMs - clock.wallMs()
     if (dueInMs > 0) return { waitMs: dueInMs, yields: false }
     if (!isLeader() && !hasYielded) {
@@ -181,6 +191,7 @@ export class BackupSchedule {
       if (dataId() !== id) return { waitMs: 0, yields: false }
       const backup = await series.add(archive, recipients, clock.wallMs(), signal)
       progress.newestWallMs = backup.wallMs
+      progress.unverified = []
       log.info('backup written and verified', { destination: progress.destination.location, name: backup.name })
       await series.prune(backup, retain, signal)
       return { waitMs: backup.wallMs + intervalMs - clock.wallMs(), yields: false }
