@@ -176,10 +176,10 @@ test('with -compromised, the rotation waits for a datacenter that is away, and e
   assert.match(await world.ends(world.command(COMPROMISED, { token }), 1), /Nothing was rotated: .* finished at/)
 })
 
-test('each single target can be rotated after a compromise', { skip: !LONG }, async () => {
+test('a single target can be rotated after a compromise', async () => {
   const token = readFileSync(join(world.bed.root, 'new-management.token'), 'utf8').trim()
   await world.whileCalling(async () => {
-    for (const target of ['server-ca', 'mesh-root', 'gossip']) {
+    for (const target of LONG ? ['server-ca', 'mesh-root', 'gossip'] : ['gossip']) {
       const command = world.command(`hanse federation rotate ${target} -compromised`, { token, at: 'dc3' })
       assert.match(await world.ends(command), new RegExp(`\\[3/3\\] ${target}:retire`))
     }

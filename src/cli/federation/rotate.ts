@@ -63,7 +63,9 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   const [Target = ''] = context.args
   const Compromised = flags.bool('compromised')
   const file = new ManagementTokenFile(flags.string('new-token-file') ?? DEFAULT_TOKEN_FILE)
-  const resumed = Compromised && !flags.bool('dry-run') ? await resume(context, connect, file) : undefined
+  // The file of an earlier rotation must not stop one that writes no file.
+  const usesFile = Compromised && ['replication', 'all'].includes(Target)
+  const resumed = usesFile && !flags.bool('dry-run') ? await resume(context, connect, file) : undefined
   if (resumed !== undefined) return resumed
 
   const client = connect()
