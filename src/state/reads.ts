@@ -6,6 +6,7 @@ import { aclReads } from './acl-accessors.ts'
 import { caReads } from './ca-accessors.ts'
 import { catalogReads } from './catalog-accessors.ts'
 import { configEntryReads } from './config-entry-accessors.ts'
+import { gatewayApiReads } from './gateway-api-accessors.ts'
 import { kubernetesServiceReads } from './kubernetes-service-accessors.ts'
 import { kvReads } from './kv-accessors.ts'
 import { operatorReads } from './operator-accessors.ts'
@@ -27,5 +28,6 @@ export function createReads(source: ReadSource): ReadTx {
     ...sessionReads(source),
     ...preparedQueryReads(source),
     ...kubernetesServiceReads(source),
+    ...gatewayApiReads(source),
   }
 }

@@ -20,6 +20,8 @@ import type {
   FollowedPrimary,
   HealthCheck,
   Json,
+  KubernetesGateway,
+  KubernetesRoute,
   KubernetesService,
   MemberReport,
   Node,
@@ -52,6 +54,7 @@ import {
   virtualIpsTable,
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
+import { kubernetesGatewaysTable, kubernetesRoutesTable } from './gateway-api-declarations.ts'
 import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
 import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
@@ -135,6 +138,8 @@ export class Tables {
   readonly preparedQueries: Table<PreparedQuery>
   readonly virtualAddresses: Table<ServiceVirtualIp>
   readonly kubernetesServices: Table<KubernetesService>
+  readonly kubernetesGateways: Table<KubernetesGateway>
+  readonly kubernetesRoutes: Table<KubernetesRoute>
   readonly federationTrust: Table<FederationTrust>
   readonly memberReports: Table<MemberReport>
   readonly trustSecrets: Table<TrustSecret>
@@ -173,6 +178,8 @@ export class Tables {
     this.preparedQueries = this.#add(preparedQueriesTable)
     this.virtualAddresses = this.#add(virtualIpsTable)
     this.kubernetesServices = this.#add(kubernetesServicesTable)
+    this.kubernetesGateways = this.#add(kubernetesGatewaysTable)
+    this.kubernetesRoutes = this.#add(kubernetesRoutesTable)
     this.federationTrust = this.#add(federationTrustTable)
     this.memberReports = this.#add(memberReportsTable)
     this.trustSecrets = this.#add(trustSecretsTable)

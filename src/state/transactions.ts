@@ -9,6 +9,7 @@ import type { AclReads, AclWrites } from './acl-accessors.ts'
 import type { CAReads, CAWrites } from './ca-accessors.ts'
 import type { CatalogReads, CatalogWrites } from './catalog-accessors.ts'
 import type { ConfigEntryReads, ConfigEntryWrites } from './config-entry-accessors.ts'
+import type { GatewayApiReads, GatewayApiWrites } from './gateway-api-accessors.ts'
 import type { KubernetesServiceReads, KubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import type { KvReads, KvWrites } from './kv-accessors.ts'
 import type { OperatorReads, OperatorWrites } from './operator-accessors.ts'
@@ -36,6 +37,7 @@ export interface ReadTx
     CAReads,
     SessionReads,
     KubernetesServiceReads,
+    GatewayApiReads,
     PreparedQueryReads {}
 
 /**
@@ -56,6 +58,7 @@ export interface WriteTx
     CAWrites,
     SessionWrites,
     KubernetesServiceWrites,
+    GatewayApiWrites,
     PreparedQueryWrites {
   /**
    * The provisional index of the records that this transaction writes. The final index is the `index` of

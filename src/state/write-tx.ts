@@ -5,6 +5,7 @@ import { aclWrites } from './acl-accessors.ts'
 import { caWrites } from './ca-accessors.ts'
 import { catalogWrites } from './catalog-accessors.ts'
 import { configEntryWrites } from './config-entry-accessors.ts'
+import { gatewayApiWrites } from './gateway-api-accessors.ts'
 import { kubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import { kvWrites } from './kv-accessors.ts'
 import { operatorWrites } from './operator-accessors.ts'
@@ -28,6 +29,7 @@ export function createWrites(plan: WritePlan): WriteTx {
     ...sessionWrites(plan),
     ...preparedQueryWrites(plan),
     ...kubernetesServiceWrites(plan),
+    ...gatewayApiWrites(plan),
     get pendingIndex() {
       return plan.pendingIndex
     },

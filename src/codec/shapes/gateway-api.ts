@@ -1,0 +1,235 @@
+/**
+ * Schemas of the Gateway API resources that the controller publishes to the servers of its datacenter.
+ *
+ * The controller has resolved all references and checked all grants. These records are not config entries and are
+ * never replicated, so they can have features that Consul and earlier releases do not know.
+ */
+import { bool, float, int, list, pointer, string, struct } from '../schema/schema.ts'
+import { queryMeta, queryOptions } from './common.ts'
+
+/** A condition on a path, a header or a query parameter. */
+export const GatewayValueMatch = struct('GatewayValueMatch', {
+  /** Empty for a path. */
+  Name: string,
+  /** `exact` or `regex`. For a path also `prefix`, which matches whole segments. */
+  Type: string,
+  Value: string,
+})
+export type GatewayValueMatch = ReturnType<typeof GatewayValueMatch.of>
+
+/** Matches a request that meets all conditions. A gRPC method is expressed as a path. */
+export const GatewayRouteMatch = struct('GatewayRouteMatch', {
+  Path: GatewayValueMatch,
+  Method: string,
+  Headers: list(GatewayValueMatch),
+  Query: list(GatewayValueMatch),
+})
+export type GatewayRouteMatch = ReturnType<typeof GatewayRouteMatch.of>
+
+/** A header. The value is literal text, not an Envoy format string. */
+export const GatewayHeader = struct('GatewayHeader', { Name: string, Value: string })
+export type GatewayHeader = ReturnType<typeof GatewayHeader.of>
+
+/** Changes the headers of a request or a response. */
+export const GatewayHeaderFilter = struct('GatewayHeaderFilter', {
+  Add: list(GatewayHeader),
+  Set: list(GatewayHeader),
+  Remove: list(string),
+})
+export type GatewayHeaderFilter = ReturnType<typeof GatewayHeaderFilter.of>
+
+/** Replaces the path in a rewrite or a redirect. */
+export const GatewayPathChange = struct('GatewayPathChange', {
+  /** `full`, or `prefix` for the matched prefix. */
+  Type: string,
+  Value: string,
+})
+export type GatewayPathChange = ReturnType<typeof GatewayPathChange.of>
+
+/** Responds with a redirect. An empty field keeps that part of the request. */
+export const GatewayRedirect = struct('GatewayRedirect', {
+  Scheme: string,
+  Hostname: string,
+  Port: int,
+  Path: pointer(GatewayPathChange),
+  StatusCode: int,
+})
+export type GatewayRedirect = ReturnType<typeof GatewayRedirect.of>
+
+/** Changes the URL of a forwarded request. */
+export const GatewayRewrite = struct('GatewayRewrite', { Hostname: string, Path: pointer(GatewayPathChange) })
+export type GatewayRewrite = ReturnType<typeof GatewayRewrite.of>
+
+/** TLS from a gateway to the application, from a BackendTLSPolicy. */
+export const GatewayBackendTls = struct('GatewayBackendTls', {
+  /** The SNI, which the certificate must match unless subject alternative names are listed. */
+  Hostname: string,
+  /** PEM. If empty, the gateway trusts the system's CAs. */
+  CACertificates: string,
+  DNSNames: list(string),
+  URIs: list(string),
+})
+export type GatewayBackendTls = ReturnType<typeof GatewayBackendTls.of>
+
+/** A port of a mesh service. */
+export const GatewayTarget = struct('GatewayTarget', {
+  /** Empty if the reference is invalid or not permitted. Its share of the requests then fails. */
+  Service: string,
+  /** The ID of the KubernetesService record that defines `Port`. Without such a record, the main port is called. */
+  Record: string,
+  /** The port of the Kubernetes Service or ServiceImport. */
+  Port: int,
+  /** Whether the target is a ServiceImport: the service in all clusters that export it. */
+  ClusterSet: bool,
+  TLS: pointer(GatewayBackendTls),
+})
+export type GatewayTarget = ReturnType<typeof GatewayTarget.of>
+
+/** Copies requests to a target and ignores the responses. */
+export const GatewayMirror = struct('GatewayMirror', { Target: GatewayTarget, Percent: float })
+export type GatewayMirror = ReturnType<typeof GatewayMirror.of>
+
+/** A CORS policy. `*` is a wildcard, as in the Gateway API. */
+export const GatewayCors = struct('GatewayCors', {
+  AllowOrigins: list(string),
+  AllowMethods: list(string),
+  AllowHeaders: list(string),
+  ExposeHeaders: list(string),
+  AllowCredentials: bool,
+  MaxAgeSeconds: int,
+})
+export type GatewayCors = ReturnType<typeof GatewayCors.of>
+
+/** The filters of a rule or a backend. */
+export const GatewayFilters = struct('GatewayFilters', {
+  RequestHeaders: pointer(GatewayHeaderFilter),
+  ResponseHeaders: pointer(GatewayHeaderFilter),
+  Redirect: pointer(GatewayRedirect),
+  Rewrite: pointer(GatewayRewrite),
+  Mirrors: list(GatewayMirror),
+  CORS: pointer(GatewayCors),
+})
+export type GatewayFilters = ReturnType<typeof GatewayFilters.of>
+
+/** A weighted backend of a rule. A backend with weight 0 gets no requests. */
+export const GatewayBackend = struct('GatewayBackend', { Target: GatewayTarget, Weight: int, Filters: GatewayFilters })
+export type GatewayBackend = ReturnType<typeof GatewayBackend.of>
+
+/** The retry policy of a rule. */
+export const GatewayRetry = struct('GatewayRetry', { Attempts: int, Codes: list(int), BackoffMs: int })
+export type GatewayRetry = ReturnType<typeof GatewayRetry.of>
+
+/** A rule of a route. If it has neither a redirect nor a backend with a weight, it responds with status 500. */
+export const GatewayRule = struct('GatewayRule', {
+  Name: string,
+  /** The rule applies if any of these matches. An empty list matches every request. */
+  Matches: list(GatewayRouteMatch),
+  Filters: GatewayFilters,
+  Backends: list(GatewayBackend),
+  /** A timeout is 0 if it is not set, and negative if it is disabled. */
+  RequestTimeoutMs: int,
+  BackendTimeoutMs: int,
+  Retry: pointer(GatewayRetry),
+})
+export type GatewayRule = ReturnType<typeof GatewayRule.of>
+
+/** A listener that has accepted a route. */
+export const GatewayParent = struct('GatewayParent', {
+  /** The `Service` of a KubernetesGateway. */
+  Gateway: string,
+  Listener: string,
+})
+export type GatewayParent = ReturnType<typeof GatewayParent.of>
+
+/** A Service or ServiceImport that has accepted a route. The callers' sidecars apply the route. */
+export const ServiceParent = struct('ServiceParent', {
+  Service: string,
+  /** The ID of the KubernetesService record; empty for a ServiceImport. */
+  Record: string,
+  ClusterSet: bool,
+  /** 0 for all ports. */
+  Port: int,
+  /** If set, the route applies only to callers in this namespace. */
+  CallerNamespace: string,
+})
+export type ServiceParent = ReturnType<typeof ServiceParent.of>
+
+/** An accepted HTTPRoute, GRPCRoute or TCPRoute. */
+export const KubernetesRoute = struct('KubernetesRoute', {
+  /** `<Kind>/<Namespace>/<Name>` */
+  ID: string,
+  Kind: string,
+  Namespace: string,
+  Name: string,
+  /** The `creationTimestamp`. Of two routes that match equally well, the older one wins. */
+  CreatedAt: string,
+  Gateways: list(GatewayParent),
+  Services: list(ServiceParent),
+  Hostnames: list(string),
+  Rules: list(GatewayRule),
+})
+export type KubernetesRoute = ReturnType<typeof KubernetesRoute.of>
+
+/** A certificate and its key: PEM, or paths in the gateway's pods. */
+export const GatewayCertificate = struct('GatewayCertificate', {
+  /** Unique in the gateway. */
+  Name: string,
+  AreFiles: bool,
+  Certificate: string,
+  /** The HTTP API never returns a PEM key. */
+  PrivateKey: string,
+})
+export type GatewayCertificate = ReturnType<typeof GatewayCertificate.of>
+
+/** An accepted listener of a Gateway or of one of its ListenerSets. */
+export const KubernetesListener = struct('KubernetesListener', {
+  /** Unique in the gateway. */
+  Name: string,
+  Port: int,
+  /** `HTTP`, `HTTPS` or `TCP`. */
+  Protocol: string,
+  Hostname: string,
+  /** Names of the gateway's certificates. An HTTPS listener without one completes no handshake. */
+  Certificates: list(string),
+  MinVersion: string,
+  MaxVersion: string,
+  /** PEM. If set, clients must present a certificate from one of these CAs. */
+  ClientCAs: string,
+  /** Whether clients without a valid certificate are admitted anyway. */
+  AllowsInsecureClients: bool,
+})
+export type KubernetesListener = ReturnType<typeof KubernetesListener.of>
+
+/** An accepted Gateway. */
+export const KubernetesGateway = struct('KubernetesGateway', {
+  /** The mesh service that the gateway's pods are registered as. Unique in the datacenter. */
+  Service: string,
+  Namespace: string,
+  Name: string,
+  Listeners: list(KubernetesListener),
+  Certificates: list(GatewayCertificate),
+  /** The name of the certificate that the gateway presents to backends with `TLS`, if any. */
+  ClientCertificate: string,
+})
+export type KubernetesGateway = ReturnType<typeof KubernetesGateway.of>
+
+/** Deletes and then puts gateways and routes, in one transaction. */
+export const GatewayApiRequest = struct('GatewayApiRequest', {
+  Datacenter: string,
+  PutGateways: list(KubernetesGateway),
+  PutRoutes: list(KubernetesRoute),
+  /** By `Service`. */
+  DeleteGateways: list(string),
+  /** By `ID`. */
+  DeleteRoutes: list(string),
+  ...queryOptions,
+})
+export type GatewayApiRequest = ReturnType<typeof GatewayApiRequest.of>
+
+/** Response with all gateways and routes of a datacenter. PEM keys are empty. */
+export const IndexedGatewayApi = struct('IndexedGatewayApi', {
+  Gateways: list(KubernetesGateway),
+  Routes: list(KubernetesRoute),
+  ...queryMeta,
+})
+export type IndexedGatewayApi = ReturnType<typeof IndexedGatewayApi.of>
