@@ -384,6 +384,12 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Stops rotations from waiting for a controller that no longer exists.',
       'operator:write',
     ],
+    'GET /v1/internal/gateway-api': [
+      'Lists the Gateway API gateways and routes that the controller has published, without private keys.',
+      'mesh:read',
+      'index',
+    ],
+    'PUT /v1/internal/gateway-api': ['Publishes and removes up to 64 Gateway API gateways and routes.', 'mesh:write'],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller has published.',
       'mesh:read',

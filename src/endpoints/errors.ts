@@ -41,6 +41,10 @@ export const endpointError = errorTable({
       'upgrade these servers, or name each service. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
+  GATEWAY_API_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot write Gateway API records: ${problem}`,
+  },
   KUBERNETES_SERVICE_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Kubernetes Services: ${problem}`,

@@ -71,6 +71,8 @@ export const allOperations: readonly AnyOperation[] = [
   catalog.virtualUpstreams,
   catalog.listKubernetesServices,
   catalog.applyKubernetesServices,
+  catalog.listGatewayApi,
+  catalog.applyGatewayApi,
   configEntry.apply,
   configEntry.destroy,
   configEntry.get,

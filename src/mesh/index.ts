@@ -35,6 +35,12 @@ export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
 export {
+  GATEWAY_API_LIMITS,
+  gatewayApiKeyProblem,
+  kubernetesGatewayProblem,
+  kubernetesRouteProblem,
+} from './gateway-api/record-problems.ts'
+export {
   createLegacyIntention,
   removeIntention,
   removeLegacyIntention,

@@ -132,6 +132,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Catalog.ServiceList': { needs: [service('read')] },
   'Catalog.ServiceNodes': { needs: [node('read'), service('read')], args: OF_PAYROLL },
+  'Hanse.GatewayAPIApply': { needs: [mesh('write')], args: { DeleteGateways: ['edge'] }, shows: DONE },
+  'Hanse.GatewayAPIList': { needs: [mesh('read')], shows: DONE },
   'Hanse.KubernetesServiceApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
   'Health.ChecksInState': { needs: [node('read')], args: { State: 'any' } },

@@ -33,6 +33,7 @@ import {
   serviceWithWanAddress,
   translatesWanAddresses,
 } from '../wan-addresses.ts'
+import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
@@ -55,6 +56,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
+    gatewayApiRoute(context),
     kubernetesSecretsRoute(context),
   ]
 }

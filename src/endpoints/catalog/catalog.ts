@@ -37,6 +37,7 @@ import { createTagMatcher, filtered, hasMetadata, nearestFirst } from '../select
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
+export { applyGatewayApi, listGatewayApi } from './gateway-api.ts'
 export { gatewayServices } from './gateway-services.ts'
 export { applyKubernetesServices, listKubernetesServices } from './kubernetes-services.ts'
 export { virtualIpForService } from './virtual-ips.ts'

@@ -1,0 +1,32 @@
+/**
+ * /v1/internal/gateway-api: the Gateway API gateways and routes that the controller publishes.
+ */
+import { DCSpecificRequest, GatewayApiRequest, KubernetesGateway, KubernetesRoute } from '#codec'
+import { catalog } from '#endpoints'
+import { asJson } from '../http/read-plan.ts'
+import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { call, type Route } from '../http/route.ts'
+import { type RouteContext, readRoute } from './read-route.ts'
+
+const BODY = { type: 'structs.GatewayApiRequest', path: 'GatewayApiRequest' }
+
+export function gatewayApiRoute(context: RouteContext): Route {
+  const GET = readRoute(context, {
+    operation: catalog.listGatewayApi,
+    format: 'gateway api',
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: ({ Gateways, Routes }) =>
+      asJson(() => ({
+        Gateways: (Gateways ?? []).map((gateway) => KubernetesGateway.toJson(gateway)),
+        Routes: (Routes ?? []).map((route) => KubernetesRoute.toJson(route)),
+      })),
+  })
+  const PUT = call(async (request) => {
+    const body = decodeBody(GatewayApiRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
+    const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
+    await context.endpoints.call(catalog.applyGatewayApi, args, request)
+    return jsonResponse(true, request.pretty)
+  })
+  return { pattern: '/v1/internal/gateway-api', methods: { GET, PUT } }
+}
