@@ -401,6 +401,11 @@ connectInject:
     # Implement the Kubernetes Gateway API (Gateway, HTTPRoute and TCPRoute) for the GatewayClass "consul". Install the Gateway API CRDs
     # first.
     enabled: false
+    # Serve Gateways in every namespace, with pods in the Gateway's namespace, and read the Secrets and ConfigMaps that they refer to.
+    # Lets the controller read Secrets and create Deployments in all namespaces. Requires global.enableConsulNamespaces.
+    allNamespaces: false
+    # Apply routes whose parent is a Service or ServiceImport to calls inside the mesh. Leave it off if another mesh owns those routes.
+    meshRoutes: false
     managedGatewayClass:
       # Service type of each gateway: LoadBalancer, NodePort or ClusterIP.
       serviceType: LoadBalancer
@@ -418,6 +423,10 @@ connectInject:
       nodeSelector: null
       # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
+  multiClusterServices:
+    # Implement the Multi-Cluster Services API (ServiceExport and ServiceImport). Install its CRDs first. Requires
+    # global.enableConsulNamespaces.
+    enabled: false
 
 ui:
   # Serve the web UI, and create a Service for the UI and the HTTP API. "-" inherits global.enabled.

@@ -221,8 +221,12 @@ test("with injection by default, pods that opt out and unannotated pods in the r
 
 test('with all features enabled, the chart grants exactly the documented permissions', async () => {
   const enabled = { enabled: true }
-  const connectInject = { ...enabled, cni: enabled, apiGateway: enabled }
-  const objects = await render(primaryValues({ connectInject, ingressGateways: enabled, terminatingGateways: enabled }))
+  const apiGateway = { ...enabled, allNamespaces: true, meshRoutes: true }
+  const connectInject = { ...enabled, cni: enabled, apiGateway, multiClusterServices: enabled }
+  const global = { enableConsulNamespaces: true }
+  const objects = await render(
+    primaryValues({ global, connectInject, ingressGateways: enabled, terminatingGateways: enabled }),
+  )
   assert.deepEqual(asRows(permissionsOf('mesh', objects)), asRows(documentedPermissions().flat()))
 })
 

@@ -119,7 +119,8 @@ all gateways share, including mesh gateways.
 {{- with fromYaml . -}}{{- $manifests = append $manifests . -}}{{- end -}}
 {{- end -}}
 {{- end -}}
-{{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" "consul" "manifests" $manifests "taken" (sortAlpha $taken) | toJson -}}
+{{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" "consul" "manifests" $manifests "taken" (sortAlpha $taken)
+    "allNamespaces" .Values.connectInject.apiGateway.allNamespaces "meshRoutes" .Values.connectInject.apiGateway.meshRoutes | toJson -}}
 {{- end -}}
 
 {{/* Volumes of an Envoy gateway pod. */}}

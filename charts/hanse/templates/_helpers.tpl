@@ -198,6 +198,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- if eq (toString $showsMetrics) "-" -}}{{- $showsMetrics = .Values.global.metrics.enabled -}}{{- end -}}
 {{- $invitation := .Values.global.federation.invitation -}}
 {{- dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
+    "multiClusterServices" (dict "enabled" $inject.multiClusterServices.enabled)
     "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
       "enabled" $inject.enabled "byDefault" $inject.default
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces

@@ -18,6 +18,12 @@
 {{- else if and $mapping.migration (not (include "hanse.qualifiedNames" .)) -}}
 {{- $errors = append $errors "connectInject.consulNamespaces.migration requires global.enableConsulNamespaces and connectInject.consulNamespaces.mirroringK8S" -}}
 {{- end -}}
+{{- $inject := .Values.connectInject -}}
+{{- range $key, $isOn := dict "apiGateway.allNamespaces" $inject.apiGateway.allNamespaces "multiClusterServices.enabled" $inject.multiClusterServices.enabled -}}
+{{- if and $isOn (not (and $inject.enabled (include "hanse.qualifiedNames" $))) -}}
+{{- $errors = append $errors (printf "connectInject.%s requires connectInject.enabled, global.enableConsulNamespaces and connectInject.consulNamespaces.mirroringK8S" $key) -}}
+{{- end -}}
+{{- end -}}
 {{- toJson $errors -}}
 {{- end -}}
 

@@ -174,8 +174,9 @@ defaults from the previously installed chart.
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},
+    "multiClusterServices": {"enabled": false},
     "apiGateway": {
-      "enabled": false,
+      "enabled": false, "allNamespaces": false, "meshRoutes": false,
       "managedGatewayClass": {
         "serviceType": "LoadBalancer", "deployment": {"defaultInstances": 1},
         "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}

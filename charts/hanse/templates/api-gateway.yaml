@@ -22,14 +22,27 @@ metadata:
     component: api-gateway
 rules:
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gatewayclasses, gateways, httproutes, tcproutes, referencegrants]
+    resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tcproutes, backendtlspolicies, referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gatewayclasses/status, gateways/status, httproutes/status, tcproutes/status]
+    resources:
+      [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tcproutes/status, backendtlspolicies/status]
     verbs: [patch]
   - apiGroups: [""]
     resources: [namespaces, services]
     verbs: [list, watch]
+  {{- if .Values.connectInject.apiGateway.allNamespaces }}
+  # RBAC cannot limit this rule to the objects that Gateways and policies refer to, which are the only ones that the controller watches.
+  - apiGroups: [""]
+    resources: [secrets, configmaps]
+    verbs: [list, watch]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [services, serviceaccounts]
+    verbs: [list, watch, create, patch, delete]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -61,7 +74,10 @@ rules:
     verbs: [create, patch, delete]
   - apiGroups: [""]
     resources: [serviceaccounts]
-    verbs: [list, watch, create, delete]
+    verbs: [list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [list, watch]
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles]
     resourceNames: [{{ $name }}-api-gateway]

@@ -96,7 +96,13 @@ export const ControllerSettings = struct('ControllerSettings', {
     manifests: listOf(any),
     /** Reserved names that no gateway may use. */
     taken: listOf(string),
+    /** Whether Gateways of all namespaces are served, and the controller may read Secrets and ConfigMaps everywhere. */
+    allNamespaces: bool,
+    /** Whether routes whose parent is a Service or ServiceImport are served. */
+    meshRoutes: bool,
   }),
+  /** The Multi-Cluster Services API: ServiceExport and ServiceImport. */
+  multiClusterServices: struct('MultiClusterServices', { enabled: bool }),
 })
 export type ControllerSettings = Infer<typeof ControllerSettings>
 
