@@ -2,7 +2,8 @@
  * Reports the health of Gateway API Gateways and HTTPRoutes from their status conditions.
  */
 import type { ControllerSettings } from '../controller/settings.ts'
-import { type Condition, FIELDS_SUPPORTED, GATEWAY_GROUP, type Gateway, type Route } from '../gateway-api/objects.ts'
+import { type Condition, FIELDS_SUPPORTED, GATEWAY_GROUP, type Gateway } from '../gateway-api/objects.ts'
+import type { Route } from '../gateway-api/route-objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'

@@ -187,7 +187,7 @@ export class GatewayTasks {
       entries.trigger()
       this.#apiGatewaysKnown.resolve()
       try {
-        await gateways.run(true)
+        await gateways.run()
       } finally {
         await gateways.updateStatus()
       }

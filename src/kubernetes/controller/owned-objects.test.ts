@@ -58,7 +58,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
   const gateways = new ApiGateways(settings, dependencies, () => {})
   const reconcile = async () => {
     await gateways.read()
-    await gateways.run(true)
+    await gateways.run()
     await gateways.updateStatus()
     await gateways.write(client, { datacenter: 'dc1', primaryDatacenter: 'dc1' })
   }

@@ -5,7 +5,8 @@
 import { foldCase, messageOf } from '#base'
 import { DEFAULT_NAMESPACE } from '#mesh'
 import { type BackendService, gatewayNamespaceProblem, otherPortProblem } from '../gateway-api/backends.ts'
-import type { Gateway, Route } from '../gateway-api/objects.ts'
+import type { Gateway } from '../gateway-api/objects.ts'
+import type { Route } from '../gateway-api/route-objects.ts'
 import {
   type CustomResource,
   impliedNamespace,

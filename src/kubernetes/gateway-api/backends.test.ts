@@ -5,8 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Naming } from '../definitions/naming.ts'
 import { backendResolver } from './backends.ts'
-import type { Backend, ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
+import type { ReferenceGrant } from './objects.ts'
+import type { Backend } from './route-objects.ts'
 
 const namingIn = (mode: Naming['mode']): Naming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
 const grant: ReferenceGrant = {

@@ -9,14 +9,8 @@ import { foldCase } from '#base'
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { FLAT_NAMING, meshServiceName, type Naming } from '../definitions/naming.ts'
-import {
-  type Backend,
-  type Condition,
-  condition,
-  isReferenceGranted,
-  type ReferenceGrant,
-  type Route,
-} from './objects.ts'
+import { type Condition, condition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
+import type { Backend, Route } from './route-objects.ts'
 import { RouteProblem } from './route-rules.ts'
 
 /** The Service fields needed to resolve a backend. */

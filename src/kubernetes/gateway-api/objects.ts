@@ -7,15 +7,12 @@ import type { KubeObject, Resource } from '../api/kube-api.ts'
 
 export const GATEWAY_GROUP = 'gateway.networking.k8s.io'
 
-const resource = (plural: string, kind: string, version = 'v1', namespaced = true): Resource => ({
+export const gatewayApiResource = (plural: string, kind: string, version = 'v1', namespaced = true): Resource => ({
   ...{ group: GATEWAY_GROUP, version, plural, kind, namespaced },
 })
-export const GATEWAY_CLASSES = resource('gatewayclasses', 'GatewayClass', 'v1', false)
-export const GATEWAYS = resource('gateways', 'Gateway')
-export const HTTP_ROUTES = resource('httproutes', 'HTTPRoute')
-/** The CRD may not be installed: it is in the Gateway API's experimental channel. */
-export const TCP_ROUTES = resource('tcproutes', 'TCPRoute', 'v1alpha2')
-export const REFERENCE_GRANTS = resource('referencegrants', 'ReferenceGrant', 'v1beta1')
+export const GATEWAY_CLASSES = gatewayApiResource('gatewayclasses', 'GatewayClass', 'v1', false)
+export const GATEWAYS = gatewayApiResource('gateways', 'Gateway')
+export const REFERENCE_GRANTS = gatewayApiResource('referencegrants', 'ReferenceGrant', 'v1beta1')
 
 /** A reference to another object. The default namespace is the referring object's. */
 export interface ObjectReference {
@@ -63,6 +60,8 @@ export const condition = (type: string, status: boolean, reason: string, message
   ...{ type, status: status ? 'True' : 'False', reason, message },
 })
 
+export const acceptedCondition = (): Condition => condition('Accepted', true, 'Accepted')
+
 /** Type of the condition that lists an accepted object's ignored fields. The condition is omitted if there are none. */
 export const FIELDS_SUPPORTED = 'consul.hashicorp.com/FieldsSupported'
 
@@ -71,7 +70,7 @@ export const ignoredFieldsConditions = (fields: readonly string[]): readonly Con
     ? []
     : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `ignored fields: ${fields.slice(0, 8).join(', ')}`)]
 
-export type RouteKind = 'HTTPRoute' | 'TCPRoute'
+export type RouteKind = 'HTTPRoute' | 'GRPCRoute' | 'TCPRoute'
 
 export interface Gateway extends KubeObject {
   readonly spec: {
@@ -89,70 +88,6 @@ export interface Gateway extends KubeObject {
 export interface GatewayClass extends KubeObject {
   readonly spec: { readonly controllerName: string }
   readonly status?: object
-}
-
-export interface ParentReference extends ObjectReference {
-  readonly sectionName?: string
-  readonly port?: number
-}
-
-interface HeaderChanges {
-  readonly set?: readonly { readonly name: string; readonly value: string }[]
-  readonly add?: readonly { readonly name: string; readonly value: string }[]
-  readonly remove?: readonly string[]
-}
-
-export interface RouteFilter {
-  readonly type: string
-  readonly requestHeaderModifier?: HeaderChanges
-  readonly responseHeaderModifier?: HeaderChanges
-  readonly urlRewrite?: {
-    readonly hostname?: string
-    readonly path?: { readonly type: string; readonly replacePrefixMatch?: string }
-  }
-}
-
-export interface Backend extends ObjectReference {
-  readonly port?: number
-  readonly weight?: number
-  readonly filters?: readonly RouteFilter[]
-}
-
-interface ValueMatch {
-  readonly type?: string
-  readonly name: string
-  readonly value: string
-}
-
-export interface RequestMatch {
-  readonly path?: { readonly type?: string; readonly value?: string }
-  readonly headers?: readonly ValueMatch[]
-  readonly queryParams?: readonly ValueMatch[]
-  readonly method?: string
-}
-
-export interface RouteRule {
-  readonly matches?: readonly RequestMatch[]
-  readonly filters?: readonly RouteFilter[]
-  readonly backendRefs?: readonly Backend[]
-  readonly timeouts?: { readonly request?: string; readonly backendRequest?: string }
-  readonly retry?: { readonly attempts?: number; readonly codes?: readonly number[] }
-}
-
-export interface ParentStatus {
-  readonly parentRef: ParentReference
-  readonly controllerName: string
-  readonly conditions: readonly Condition[]
-}
-
-/** An HTTPRoute or a TCPRoute. */
-export interface Route extends KubeObject {
-  readonly spec: {
-    readonly parentRefs?: readonly ParentReference[]
-    readonly hostnames?: readonly string[]
-    readonly rules?: readonly RouteRule[]
-  }
-  readonly status?: { readonly parents?: readonly ParentStatus[] }
 }
 
 /** A ReferenceGrant, which permits objects in other namespaces to reference objects in the grant's namespace. */
@@ -186,7 +121,7 @@ export function matchesLabelSelector(
 export function isReferenceGranted(
   grants: readonly ReferenceGrant[],
   from: { readonly kind: string; readonly namespace: string },
-  to: { readonly kind: string; readonly namespace: string; readonly name: string },
+  to: { readonly group?: string; readonly kind: string; readonly namespace: string; readonly name: string },
 ): boolean {
   if (from.namespace === to.namespace) return true
   return grants.some(
@@ -195,6 +130,15 @@ export function isReferenceGranted(
       spec.from.some(
         ({ group, kind, namespace }) => group === GATEWAY_GROUP && kind === from.kind && namespace === from.namespace,
       ) &&
-      spec.to.some(({ group, kind, name }) => group === '' && kind === to.kind && (name ?? to.name) === to.name),
+      spec.to.some(
+        ({ group, kind, name }) => group === (to.group ?? '') && kind === to.kind && (name ?? to.name) === to.name,
+      ),
   )
+}
+
+/** Sorts the oldest object first, and objects of the same age by namespace and name. */
+export function byAge({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
+  const keyOf = ({ creationTimestamp = '', namespace = '', name }: typeof a) =>
+    `${creationTimestamp} ${namespace}/${name}`
+  return keyOf(a) < keyOf(b) ? -1 : 1
 }

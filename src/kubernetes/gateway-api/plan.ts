@@ -1,16 +1,14 @@
 /**
- * Translates Gateway API Gateways and routes to config entries and status conditions. No I/O.
+ * Translates Gateway API Gateways to config entries and status conditions. No I/O.
  *
  * A mesh API gateway is named after its Gateway object, and intentions refer to the gateway by that name. If several
- * Gateways share a name, the oldest wins. Route entries are named `namespace.name`, because route names repeat across
- * namespaces.
+ * Gateways share a name, the oldest wins.
  */
-import { foldCase, messageOf } from '#base'
-import type { ConfigEntry } from '#codec'
-import { entryFromValue, entryHash, hostnameCovers, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
-import { DATACENTER_META, KUBERNETES_SOURCE, SOURCE_META } from '../definitions/custom-resources.ts'
-import { kubernetesError } from '../errors.ts'
-import { type BackendObjects, type BackendResolver, backendResolver, gatewayNamespaceProblem } from './backends.ts'
+import { messageOf } from '#base'
+import type { ConfigEntry, KubernetesGateway } from '#codec'
+import type { Naming } from '../definitions/naming.ts'
+import { gatewayNamespaceProblem } from './backends.ts'
+import { assertEnvoyAccepts, type EntryContext, entry, entryKey, rejectTaken } from './entries.ts'
 import {
   apiGatewayListenerFields,
   type CertificateObjects,
@@ -19,51 +17,27 @@ import {
   permittedSecrets,
   planListeners,
 } from './listeners.ts'
-import {
-  type Backend,
-  type Condition,
-  condition,
-  GATEWAY_GROUP,
-  type Gateway,
-  ignoredFieldsConditions,
-  matchesLabelSelector,
-  type NamespaceLabelLookup,
-  type ParentReference,
-  type Route,
-  type RouteKind,
-} from './objects.ts'
-import { entryRules, RouteProblem, unsupportedFeatureProblem } from './route-rules.ts'
-import {
-  lacksPrivateAddress,
-  unsupportedGatewayFields,
-  unsupportedListenerFields,
-  unsupportedRouteFields,
-} from './supported-fields.ts'
+import { byAge, type Gateway, type NamespaceLabelLookup } from './objects.ts'
+import type { RouteParent } from './route-parents.ts'
+import { lacksPrivateAddress, unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
-/** Meta key that marks entries generated from the Gateway API. */
-export const GATEWAY_API_META = 'hanse/gateway-api'
 /** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
 export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
 
 /** All inputs of planGateways(). */
-export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
-  readonly datacenter: string
+export interface GatewayApiObjects extends EntryContext, CertificateObjects {
+  /** Flat by default. */
+  readonly naming?: Naming
   /** The Gateways of this release's GatewayClass. */
   readonly gateways: readonly Gateway[]
-  readonly httpRoutes: readonly Route[]
-  readonly tcpRoutes: readonly Route[]
   readonly labelsOf: NamespaceLabelLookup
   /** Returns the reason to reject a Gateway, if any. */
   readonly rejectionReason: (gateway: Gateway) => string | undefined
-  /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
-  readonly foreignEntries?: ReadonlySet<string>
   /** Whether the named gateway has a Deployment. */
   readonly isRunning?: (name: string) => boolean
   /** Returns the addresses of the named gateway's Service. */
   readonly addressesOf?: (name: string) => readonly string[]
 }
-
-export const entryKey = (kind: string, name: string): string => `${kind}/${foldCase(name)}`
 
 export interface GatewayPlan {
   readonly gateway: Gateway
@@ -81,28 +55,15 @@ export interface GatewayPlan {
   readonly secrets: readonly string[]
 }
 
-/** A route's parentRef to one of this controller's Gateways, with the route's conditions for that parent. */
-export interface ParentPlan {
-  readonly parentRef: ParentReference
-  readonly conditions: readonly Condition[]
-}
-
-export interface RoutePlan {
-  readonly kind: RouteKind
-  readonly route: Route
-  readonly parents: readonly ParentPlan[]
-}
-
 export interface GatewayApiPlan {
   readonly gateways: readonly GatewayPlan[]
-  readonly routes: readonly RoutePlan[]
+  /** The objects that routes can name as a parent, including those that are not accepted. */
+  readonly parents: readonly RouteParent[]
+  readonly records: readonly KubernetesGateway[]
   readonly entries: readonly ConfigEntry[]
 }
 
-export const acceptedCondition = (): Condition => condition('Accepted', true, 'Accepted')
-const resolved = (): Condition => condition('ResolvedRefs', true, 'ResolvedRefs')
-
-/** Computes the config entries and statuses for all Gateways and routes. */
+/** Computes the config entries and statuses for all Gateways. */
 export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
   const owners = new Set<string>()
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
@@ -118,30 +79,32 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
       rejection ?? (isTaken ? `an older Gateway in another namespace is already named "${name}"` : undefined)
     return gatewayPlan(gateway, problem, objects)
   })
-  const resolve = backendResolver(objects)
-  const made = [
-    ...objects.httpRoutes.toSorted(byAge).map((route) => planRoute('HTTPRoute', route, gateways, resolve, objects)),
-    ...objects.tcpRoutes.toSorted(byAge).map((route) => planRoute('TCPRoute', route, gateways, resolve, objects)),
-  ]
   const there = gateways.filter(({ problem }) => problem === undefined)
   return {
     gateways,
-    routes: made.map(({ plan }) => plan),
+    parents: gateways.map(routeParentOf),
+    records: [],
     entries: [
       ...[...new Set(there.flatMap(({ secrets }) => secrets))]
         .filter(objects.hasCertificate)
         .map((secret) => certificateEntry(secret, objects)),
       ...there.flatMap(({ entry }) => entry ?? []),
-      ...made.flatMap(({ entry }) => entry ?? []),
     ],
   }
 }
 
-function byAge({ metadata: a }: Gateway | Route, { metadata: b }: Gateway | Route): number {
-  const keyOf = ({ creationTimestamp = '', namespace = '', name }: typeof a) =>
-    `${creationTimestamp} ${namespace}/${name}`
-  return keyOf(a) < keyOf(b) ? -1 : 1
-}
+const routeParentOf = ({ gateway, name, problem, listeners, entry }: GatewayPlan): RouteParent => ({
+  kind: 'Gateway',
+  namespace: gateway.metadata.namespace ?? '',
+  name: gateway.metadata.name,
+  problem,
+  service: name,
+  listeners: listeners.map((plan) => ({
+    plan,
+    recordName: plan.problems.length === 0 ? plan.listener.name : undefined,
+    isInEntry: entry !== undefined && fallbackListenerOf(plan, listeners) === undefined,
+  })),
+})
 
 function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: GatewayApiObjects): GatewayPlan {
   const { name } = gateway.metadata
@@ -182,46 +145,6 @@ function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: G
   }
 }
 
-const metaOf = ({ datacenter }: GatewayApiObjects) => ({
-  [SOURCE_META]: KUBERNETES_SOURCE,
-  [DATACENTER_META]: datacenter,
-  [GATEWAY_API_META]: 'true',
-})
-
-/** @throws ENTRY_DECODE, ENTRY_INVALID */
-function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects: GatewayApiObjects): ConfigEntry {
-  const made = normalizeEntry(entryFromValue({ Kind, Name, ...fields, Meta: metaOf(objects) }))
-  validateEntry(made)
-  return made
-}
-
-/**
- * Caches the result of assertEnvoyAccepts() for each Gateway and route, because all routes are translated again on
- * every change and compiling regexes is expensive.
- */
-const envoyChecks = new WeakMap<Gateway | Route, { readonly hash: bigint; readonly problem: string | undefined }>()
-
-/** @throws ENTRY_TAKEN */
-function rejectTaken(kind: string, name: string, { foreignEntries }: GatewayApiObjects): void {
-  const key = entryKey(kind, name)
-  if (foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
-}
-
-/**
- * Checks that Envoy would accept the entry of a Gateway or route. All routes on a port form one RouteConfiguration, so
- * one bad route would make Envoy NACK them all.
- *
- * @throws the problem as an Error
- */
-function assertEnvoyAccepts(source: Gateway | Route, made: ConfigEntry, objects: GatewayApiObjects): ConfigEntry {
-  const hash = entryHash(made)
-  const last = envoyChecks.get(source)
-  const problem = last?.hash === hash ? last.problem : newEnvoyProblem(made, undefined, objects.datacenter)
-  envoyChecks.set(source, { hash, problem })
-  if (problem !== undefined) throw new Error(problem)
-  return made
-}
-
 const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEntry =>
   entry(
     'file-system-certificate',
@@ -232,124 +155,3 @@ const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEnt
     },
     objects,
   )
-
-interface PlannedRoute {
-  readonly plan: RoutePlan
-  /** The route's config entry; undefined if the route is not attached to any listener. */
-  readonly entry: ConfigEntry | undefined
-}
-
-function planRoute(
-  kind: RouteKind,
-  route: Route,
-  gateways: readonly GatewayPlan[],
-  resolve: BackendResolver,
-  objects: GatewayApiObjects,
-): PlannedRoute {
-  const namespace = route.metadata.namespace ?? ''
-  const found = (route.spec.parentRefs ?? []).flatMap((parentRef) => {
-    const { group = GATEWAY_GROUP, kind: of = 'Gateway', name, namespace: named = namespace } = parentRef
-    if (group !== GATEWAY_GROUP || of !== 'Gateway') return []
-    const isMeant = ({ metadata }: Gateway) => metadata.name === name && metadata.namespace === named
-    const gateway = gateways.find((plan) => isMeant(plan.gateway))
-    return gateway ? [{ parentRef, gateway, ...listenersFor(kind, route, parentRef, gateway, objects) }] : []
-  })
-  const parents = found.filter(({ listeners }) => listeners.length > 0)
-  let problem: RouteProblem | undefined
-  let made: ConfigEntry | undefined
-  let warning: Condition | undefined
-  const serviceOf = (backend: Backend) => {
-    const service = resolve(kind, route, backend)
-    warning ??= service.warning
-    return service.name
-  }
-  const { rejected, ignored } = unsupportedRouteFields(kind, route)
-  if (parents.length > 0) {
-    try {
-      const Parents = parents.flatMap(({ gateway, listeners }) =>
-        listeners
-          .filter((plan) => fallbackListenerOf(plan, gateway.listeners) === undefined)
-          .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
-      )
-      const valid = routeEntry(kind, route, Parents, serviceOf, objects)
-      if (rejected[0] !== undefined) throw unsupportedFeatureProblem(rejected[0])
-      if (Parents.length > 0) made = valid
-      for (const { listeners } of parents) for (const listener of listeners) listener.routes++
-    } catch (error) {
-      problem =
-        error instanceof RouteProblem ? error : new RouteProblem('Accepted', 'UnsupportedValue', messageOf(error))
-    }
-  }
-  const conditionsOf = (rejection: Condition | undefined): readonly Condition[] => {
-    const wrong = problem && condition(problem.type, false, problem.reason, problem.message)
-    return [
-      rejection ?? (wrong?.type === 'Accepted' ? wrong : acceptedCondition()),
-      wrong?.type === 'ResolvedRefs' ? wrong : (warning ?? resolved()),
-      ...ignoredFieldsConditions(ignored),
-    ]
-  }
-  const parentPlans = found.map(({ parentRef, refusal: rejection }) => ({
-    parentRef,
-    conditions: conditionsOf(rejection),
-  }))
-  return { plan: { kind, route, parents: parentPlans }, entry: made }
-}
-
-/** Returns the Gateway listeners that a route can attach to, or the reason why there are none. */
-function listenersFor(
-  kind: RouteKind,
-  { metadata, spec }: Route,
-  { sectionName, port }: ParentReference,
-  { gateway, listeners, problem }: GatewayPlan,
-  { labelsOf }: GatewayApiObjects,
-): { readonly listeners: readonly ListenerPlan[]; readonly refusal: Condition | undefined } {
-  const none = (reason: string, message: string) => ({
-    listeners: [],
-    refusal: condition('Accepted', false, reason, message),
-  })
-  if (problem !== undefined) return none('NoMatchingParent', `the Gateway is not accepted: ${problem}`)
-  const named = listeners.filter(
-    ({ listener }) => (sectionName ?? listener.name) === listener.name && (port ?? listener.port) === listener.port,
-  )
-  if (named.length === 0) return none('NoMatchingParent', 'the Gateway has no such listener')
-  const namespace = metadata.namespace ?? ''
-  const open = named.filter(({ listener, kinds }) => {
-    const { from = 'Same', selector = {} } = listener.allowedRoutes?.namespaces ?? {}
-    const isIn = from === 'All' || (from === 'Selector' && matchesLabelSelector(selector, labelsOf(namespace)))
-    return kinds.includes(kind) && (isIn || (from === 'Same' && namespace === gateway.metadata.namespace))
-  })
-  if (open.length === 0) {
-    return none(
-      'NotAllowedByListeners',
-      `no listener allows a ${kind} from namespace "${namespace}": see allowedRoutes`,
-    )
-  }
-  const hosts = spec.hostnames ?? []
-  const fitting = open.filter(
-    ({ listener: { hostname = '' } }) => hosts.length === 0 || hosts.some((host) => overlap(hostname, host)),
-  )
-  if (fitting.length > 0) return { listeners: fitting, refusal: undefined }
-  return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
-}
-
-const overlap = (one: string, other: string): boolean => hostnameCovers(one, other) || hostnameCovers(other, one)
-
-/** @throws RouteProblem, ENTRY_INVALID, ENTRY_TAKEN */
-function routeEntry(
-  kind: RouteKind,
-  route: Route,
-  Parents: readonly object[],
-  serviceOf: (backend: Backend) => string,
-  objects: GatewayApiObjects,
-): ConfigEntry {
-  const Name = `${route.metadata.namespace ?? ''}.${route.metadata.name}`
-  const { rules = [], hostnames = [] } = route.spec
-  const backends = rules.flatMap(({ backendRefs = [] }) => backendRefs).filter(({ weight = 1 }) => weight > 0)
-  const fields =
-    kind === 'HTTPRoute'
-      ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
-      : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
-  const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
-  rejectTaken(made.Kind, Name, objects)
-  return assertEnvoyAccepts(route, made, objects)
-}

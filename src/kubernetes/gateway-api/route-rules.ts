@@ -4,7 +4,7 @@
  * A route that uses an unsupported feature is rejected as a whole, because applying only part of it could misroute
  * requests.
  */
-import type { Backend, RequestMatch, RouteFilter, RouteRule } from './objects.ts'
+import type { Backend, RequestMatch, RouteFilter, RouteRule } from './route-objects.ts'
 
 /** The error thrown when a route uses an unsupported feature or a reference that is not permitted. */
 export class RouteProblem extends Error {

@@ -1,13 +1,12 @@
 /**
- * Computes the status of Gateways and routes, so that standard Kubernetes tools show whether they work. No I/O.
+ * Computes the status of Gateways, so that standard Kubernetes tools show whether they work. No I/O.
  *
  * Source: the reference of the Gateway API, its standard conditions and their reasons.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../api/resources.ts'
 import type { ListenerPlan } from './listeners.ts'
-import { type Condition, condition, GATEWAY_GROUP, ignoredFieldsConditions, type ParentStatus } from './objects.ts'
-import { acceptedCondition, type GatewayPlan, type RoutePlan } from './plan.ts'
+import { acceptedCondition, type Condition, condition, GATEWAY_GROUP, ignoredFieldsConditions } from './objects.ts'
+import type { GatewayPlan } from './plan.ts'
 
 /** The `controllerName` in GatewayClasses; the same as Consul's. */
 export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
@@ -118,21 +117,3 @@ export function addressesOf(
     ip ? [{ type: 'IPAddress', value: ip }] : hostname ? [{ type: 'Hostname', value: hostname }] : [],
   )
 }
-
-/** Returns a route's `status.parents`, preserving other controllers' entries; undefined if nothing has changed. */
-export function routeStatus({ route, parents }: RoutePlan, now: string): readonly ParentStatus[] | undefined {
-  const before = route.status?.parents ?? []
-  const moment = { now, generation: route.metadata.generation ?? 0 }
-  const own = parents.map(({ parentRef, conditions }) => {
-    const old = before.find((each) => isOwn(each) && isDeepStrictEqual(each.parentRef, parentRef))
-    return {
-      parentRef,
-      controllerName: CONTROLLER_NAME,
-      conditions: withTransitionTimes(conditions, old?.conditions, moment),
-    }
-  })
-  const all = [...before.filter((each) => !isOwn(each)), ...own]
-  return isDeepStrictEqual(all, before) ? undefined : all
-}
-
-const isOwn = ({ controllerName }: ParentStatus): boolean => controllerName === CONTROLLER_NAME

@@ -1,18 +1,18 @@
 /**
- * Allowlist of the Gateway and route fields that the controller implements. No I/O.
+ * Allowlist of the Gateway fields that the controller implements. No I/O.
  *
  * An object is rejected if it sets an unimplemented field that restricts access. Unlisted fields are treated the same
  * way (fail closed), since newer Gateway API versions add more. Fields that restrict nothing are ignored and reported
  * in the status.
  */
 import { createCidrMatcher } from '#base'
-import type { Gateway, GatewayListener, Route } from './objects.ts'
+import type { Gateway, GatewayListener } from './objects.ts'
 
 /**
  * A tree of allowed field names. `true` allows a field with all its nested fields; it is used where the nested fields
  * are all implemented, or are validated by the code that reads them.
  */
-interface Fields {
+export interface Fields {
   readonly [name: string]: Fields | true | 'ignored'
 }
 
@@ -22,9 +22,9 @@ export interface UnsupportedFields {
   readonly ignored: string[]
 }
 
-const fields = (...names: readonly string[]): Fields => Object.fromEntries(names.map((name) => [name, true]))
+export const fields = (...names: readonly string[]): Fields => Object.fromEntries(names.map((name) => [name, true]))
 
-const REFERENCE = fields('group', 'kind', 'name', 'namespace')
+export const REFERENCE = fields('group', 'kind', 'name', 'namespace')
 
 const GATEWAY: Fields = {
   // `allowedListeners` and `defaultScope` are not implemented but are safe to accept: ignoring them attaches fewer
@@ -45,39 +45,11 @@ const LISTENER: Fields = {
   },
 }
 
-const HEADER_CHANGES: Fields = { set: fields('name', 'value'), add: fields('name', 'value'), remove: true }
-const FILTER: Fields = {
-  type: true,
-  requestHeaderModifier: HEADER_CHANGES,
-  responseHeaderModifier: HEADER_CHANGES,
-  urlRewrite: { path: fields('type', 'replacePrefixMatch') },
-}
-const BACKEND: Fields = { ...REFERENCE, ...fields('port', 'weight') }
-const VALUE_MATCH = fields('type', 'name', 'value')
-const ROUTE: Fields = { parentRefs: { ...REFERENCE, ...fields('sectionName', 'port') }, useDefaultGateways: true }
-
-const ROUTES = {
-  HTTPRoute: {
-    ...ROUTE,
-    hostnames: true,
-    rules: {
-      name: true,
-      matches: { path: fields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
-      filters: FILTER,
-      backendRefs: { ...BACKEND, filters: FILTER },
-      timeouts: fields('request'),
-      retry: { ...fields('attempts', 'codes'), backoff: 'ignored' },
-      sessionPersistence: 'ignored',
-    },
-  },
-  TCPRoute: { ...ROUTE, rules: { name: true, backendRefs: BACKEND } },
-} as const satisfies Readonly<Record<string, Fields>>
-
 /**
  * Walks a value and collects the fields that are not in the allowlist. Array items are checked against the array's
  * allowlist.
  */
-function unlisted(
+export function unlisted(
   value: unknown,
   listed: Fields,
   path: string,
@@ -132,9 +104,6 @@ export function unsupportedListenerFields(listener: GatewayListener): Unsupporte
   }
   return found
 }
-
-export const unsupportedRouteFields = (kind: keyof typeof ROUTES, { spec }: Route): UnsupportedFields =>
-  unlisted(spec, ROUTES[kind], 'spec')
 
 const isPrivate = createCidrMatcher([
   '10.0.0.0/8',

@@ -1,0 +1,84 @@
+/**
+ * Finds the listeners of a Gateway or ListenerSet that accept a route. No I/O.
+ */
+import { hostnameCovers } from '#mesh'
+import {
+  type Condition,
+  condition,
+  type GatewayListener,
+  matchesLabelSelector,
+  type NamespaceLabelLookup,
+  type RouteKind,
+} from './objects.ts'
+import type { ParentReference, Route } from './route-objects.ts'
+
+export interface ParentListener {
+  readonly plan: {
+    readonly listener: GatewayListener
+    /** The route kinds that the listener accepts. */
+    readonly kinds: readonly RouteKind[]
+    /** The number of attached routes, which planRoutes() counts. */
+    routes: number
+  }
+  /** The listener's `Name` in the KubernetesGateway record; undefined if the listener must serve no routes. */
+  readonly recordName: string | undefined
+  /** Whether route config entries bind to the listener in the `api-gateway` entry that is named like the `service`. */
+  readonly isInEntry: boolean
+}
+
+/** A Gateway of this release's class, or a ListenerSet of such a Gateway. */
+export interface RouteParent {
+  readonly kind: 'Gateway' | 'ListenerSet'
+  readonly namespace: string
+  readonly name: string
+  /** Why the object is not accepted; undefined if it is. */
+  readonly problem: string | undefined
+  /** The `Service` of the KubernetesGateway record. */
+  readonly service: string
+  /** The object's own listeners. Those of a Gateway do not include those of its ListenerSets. */
+  readonly listeners: readonly ParentListener[]
+}
+
+/** Returns the Gateway listeners that a route can attach to, or the reason why there are none. */
+export function listenersFor(
+  kind: RouteKind,
+  { metadata, spec }: Route,
+  { sectionName, port }: ParentReference,
+  { kind: parentKind, namespace: parentNamespace, listeners, problem }: RouteParent,
+  labelsOf: NamespaceLabelLookup,
+): { readonly listeners: readonly ParentListener[]; readonly refusal: Condition | undefined } {
+  const none = (reason: string, message: string) => ({
+    listeners: [],
+    refusal: condition('Accepted', false, reason, message),
+  })
+  if (problem !== undefined) return none('NoMatchingParent', `the ${parentKind} is not accepted: ${problem}`)
+  const named = listeners.filter(
+    ({ plan: { listener } }) =>
+      (sectionName ?? listener.name) === listener.name && (port ?? listener.port) === listener.port,
+  )
+  if (named.length === 0) return none('NoMatchingParent', `the ${parentKind} has no such listener`)
+  const namespace = metadata.namespace ?? ''
+  const open = named.filter(({ plan: { listener, kinds } }) => {
+    const { from = 'Same', selector = {} } = listener.allowedRoutes?.namespaces ?? {}
+    const isIn = from === 'All' || (from === 'Selector' && matchesLabelSelector(selector, labelsOf(namespace)))
+    return kinds.includes(kind) && (isIn || (from === 'Same' && namespace === parentNamespace))
+  })
+  if (open.length === 0) {
+    return none(
+      'NotAllowedByListeners',
+      `no listener allows a ${kind} from namespace "${namespace}": see allowedRoutes`,
+    )
+  }
+  const hosts = spec.hostnames ?? []
+  const fitting = open.filter(
+    ({
+      plan: {
+        listener: { hostname = '' },
+      },
+    }) => hosts.length === 0 || hosts.some((host) => overlap(hostname, host)),
+  )
+  if (fitting.length > 0) return { listeners: fitting, refusal: undefined }
+  return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
+}
+
+const overlap = (one: string, other: string): boolean => hostnameCovers(one, other) || hostnameCovers(other, one)

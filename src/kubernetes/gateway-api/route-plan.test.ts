@@ -1,0 +1,195 @@
+/**
+ * Tests translating routes to config entries, and the status of objects that cannot be translated.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { HttpRoute } from '#codec'
+import type { Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
+import { type GatewayApiObjects, planGateways } from './plan.ts'
+import type { Route, RouteRule } from './route-objects.ts'
+import { planRoutes, type RouteObjects } from './route-plan.ts'
+
+const gateway = (name: string, listeners: readonly GatewayListener[], namespace = 'edge', age = 1): Gateway => ({
+  metadata: { name, namespace, creationTimestamp: `2026-01-0${age}T00:00:00Z` },
+  spec: { gatewayClassName: 'consul', listeners },
+})
+const HTTP: GatewayListener = {
+  name: 'http',
+  port: 80,
+  protocol: 'HTTP',
+  allowedRoutes: { namespaces: { from: 'All' } },
+}
+const route = (rules: readonly RouteRule[], more: Partial<Route['spec']> = {}, namespace = 'shop'): Route => ({
+  metadata: { name: 'cart', namespace },
+  spec: { parentRefs: [{ name: 'api', namespace: 'edge' }], rules, ...more },
+})
+const TO_CART: RouteRule = { backendRefs: [{ name: 'cart', port: 80 }] }
+
+const planned = (objects: Partial<GatewayApiObjects & RouteObjects>) => {
+  const all = {
+    ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])], httpRoutes: [], tcpRoutes: [] },
+    ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined, ...objects },
+  }
+  const { gateways, parents, entries } = planGateways(all)
+  const made = planRoutes(parents, all)
+  return { gateways, routes: made.routes, entries: [...entries, ...made.entries] }
+}
+const namesOf = ({ entries }: ReturnType<typeof planned>) =>
+  entries.map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)
+/** Failing conditions of the first route's parents. */
+const wrongWith = ({ routes: [first] }: ReturnType<typeof planned>) =>
+  first?.parents.flatMap(({ conditions }) =>
+    conditions
+      .filter(({ status }) => status !== 'True')
+      .map(({ type, reason, message }) => `${type} ${reason}: ${message}`),
+  )
+
+test('planGateways() converts an HTTPRoute to a namespace-prefixed entry, bound to the listeners that allow it', () => {
+  const plan = planned({ httpRoutes: [route([TO_CART])] })
+  assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
+  const entry = plan.entries[1] as HttpRoute
+  assert.deepEqual(
+    entry.Parents?.map(({ Name, SectionName }) => [Name, SectionName]),
+    [['api', 'http']],
+  )
+  assert.equal(plan.gateways[0]?.listeners[0]?.routes, 1)
+  assert.deepEqual(wrongWith(plan), [])
+})
+
+test("an HTTPRoute's path prefix matches whole path segments, also when it is rewritten", () => {
+  const rewrite = { type: 'URLRewrite', urlRewrite: { path: { type: 'ReplacePrefixMatch', replacePrefixMatch: '/' } } }
+  const matches = [{ path: { type: 'PathPrefix', value: '/shop' } }]
+  const rulesOf = (filters: RouteRule['filters'] = []) => {
+    const { entries } = planned({ httpRoutes: [route([{ ...TO_CART, matches, filters }])] })
+    return (entries[1] as HttpRoute).Rules?.map(({ Matches, Filters }) => [
+      (Matches ?? []).map(({ Path }) => `${Path.Match} ${Path.Value}`).join(),
+      Filters.URLRewrite?.Path,
+    ])
+  }
+  assert.deepEqual(rulesOf(), [['exact /shop,prefix /shop/', undefined]])
+  // "/shop/cart" becomes "/cart", and not "//cart".
+  assert.deepEqual(rulesOf([rewrite]), [['exact /shop,prefix /shop/', '/']])
+})
+
+test('a route with an unsupported filter is rejected entirely, with the reason in its status', () => {
+  const mirrored = planned({ httpRoutes: [route([TO_CART, { ...TO_CART, filters: [{ type: 'RequestMirror' }] }])] })
+  assert.deepEqual(namesOf(mirrored), ['api-gateway/api'])
+  assert.deepEqual(wrongWith(mirrored), ['Accepted UnsupportedValue: filter "RequestMirror" is not supported'])
+})
+
+test('a route binds only to listeners that allow its namespace, and needs a ReferenceGrant for other namespaces', () => {
+  const own = planned({
+    gateways: [gateway('api', [{ ...HTTP, allowedRoutes: {} }])],
+    httpRoutes: [route([TO_CART])],
+  })
+  assert.match(
+    wrongWith(own)?.[0] ?? '',
+    /^Accepted NotAllowedByListeners: no listener allows a HTTPRoute from namespace "shop"/,
+  )
+  const foreign = { httpRoutes: [route([{ backendRefs: [{ name: 'ledger', namespace: 'bank' }] }])] }
+  assert.deepEqual(wrongWith(planned(foreign)), [
+    'ResolvedRefs RefNotPermitted: no ReferenceGrant permits the reference to Service "bank/ledger"',
+  ])
+  const from = [{ group: 'gateway.networking.k8s.io', kind: 'HTTPRoute', namespace: 'shop' }]
+  const grant: ReferenceGrant = {
+    metadata: { name: 'a', namespace: 'bank' },
+    spec: { from, to: [{ group: '', kind: 'Service' }] },
+  }
+  assert.deepEqual(namesOf(planned({ ...foreign, grants: [grant] })), ['api-gateway/api', 'http-route/shop.cart'])
+})
+
+const day = (number: number) => `2026-01-0${number}T00:00:00Z`
+const service = (namespace: string, name: string, age = 1) => ({
+  metadata: { name, namespace, creationTimestamp: day(age) },
+  spec: { ports: [{ port: 80, targetPort: 8080 }] },
+})
+const grantOf = (namespace: string, kind: string): ReferenceGrant => ({
+  metadata: { name: 'a', namespace },
+  spec: {
+    from: [{ group: 'gateway.networking.k8s.io', kind, namespace: 'shop' }],
+    to: [{ group: '', kind: 'Service' }],
+  },
+})
+
+for (const kind of ['HTTPRoute', 'TCPRoute']) {
+  test(`${kind} reaches the service of another namespace only by a ReferenceGrant`, () => {
+    const outcome = (objects: Partial<RouteObjects>, backend: object = {}) => {
+      const { metadata, spec } = route([{ backendRefs: [{ name: 'pay', port: 80, ...backend }] }])
+      const plan = planned({
+        gateways: [gateway('api', [HTTP, { ...HTTP, name: 'tcp', port: 81, protocol: 'TCP' }])],
+        [kind === 'HTTPRoute' ? 'httpRoutes' : 'tcpRoutes']: [
+          { metadata: { ...metadata, creationTimestamp: day(5) }, spec },
+        ],
+        ...objects,
+      })
+      const reason = wrongWith(plan)?.[0]?.split(':')[0] ?? 'served'
+      assert.equal(plan.entries.length, reason === 'served' ? 2 : 1)
+      return reason
+    }
+    const podsIn = (...namespaces: string[]) => ({ podNamespaces: new Map([['pay', new Set(namespaces)]]) })
+    const grants = [grantOf('bank', kind)]
+    assert.equal(outcome({ services: [service('bank', 'pay')] }), 'ResolvedRefs BackendNotFound')
+    assert.equal(outcome(podsIn('bank')), 'ResolvedRefs BackendNotFound')
+    assert.equal(outcome({ ...podsIn('bank'), grants }, { namespace: 'bank' }), 'served')
+    // A local Service with the same name does not grant access to another namespace's pods.
+    const decoy = { services: [service('shop', 'pay')] }
+    assert.equal(outcome({ ...decoy, ...podsIn('bank') }), 'ResolvedRefs RefNotPermitted')
+    assert.equal(
+      outcome({ services: [service('shop', 'pay', 2), service('bank', 'pay')] }),
+      'ResolvedRefs RefNotPermitted',
+    )
+    assert.equal(outcome({ ...decoy, ...podsIn('bank'), grants }), 'served')
+    // Nor does such a Service in another namespace take a backend away.
+    assert.equal(outcome({ services: [service('blog', 'pay')], ...podsIn('shop') }), 'served')
+    assert.equal(outcome({ services: [service('blog', 'pay', 6)] }), 'served')
+    // A service on VMs, or in another datacenter.
+    assert.equal(outcome({}), 'served')
+    assert.equal(outcome(decoy, { port: 8080 }), 'served')
+  })
+}
+
+const modify = (requestHeaderModifier: object): RouteRule => ({
+  filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier }],
+})
+
+test('a route that Envoy would reject, or with a field that is not implemented, is not accepted, and others are', () => {
+  const regex = { type: 'RegularExpression', name: 'x', value: '(?!admin)' }
+  const rules: readonly (readonly [object, RegExp])[] = [
+    [{ matches: [{ path: { type: regex.type, value: regex.value } }] }, /RE2/],
+    [{ matches: [{ headers: [regex] }] }, /RE2/],
+    [{ matches: [{ queryParams: [regex] }] }, /RE2/],
+    [modify({ set: [{ name: 'Host', value: 'a' }] }), /Host/],
+    [modify({ remove: [':path'] }), /pseudo-headers/],
+    [modify({ add: [{ name: 'x', value: 'a\r\nb' }] }), /control characters/],
+    [{ matches: [{ sourceAddress: '10.0.0.0/8' }] }, /matches\[0].sourceAddress is not supported/],
+  ]
+  for (const [rule, reason] of rules) {
+    const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }], {}, 'blog'), route([TO_CART])] })
+    assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
+    assert.match(wrongWith(plan)?.join() ?? '', /^Accepted UnsupportedValue: /)
+    assert.match(wrongWith(plan)?.join() ?? '', reason)
+  }
+})
+
+test('a route with an unsupported field that restricts nothing is served, and its status names the field', () => {
+  const rules: readonly (readonly [object, RegExp])[] = [
+    [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: ignored fields: spec.rules\[0].sessionPersistence$/],
+    [{ retry: { backoff: '1s' } }, /FieldsIgnored: .*retry.backoff$/],
+    [{ backendRefs: [{ name: 'cart', port: 9000 }] }, /^ResolvedRefs BackendNotFound: .* has no port 9000/],
+  ]
+  for (const [rule, reason] of rules) {
+    const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }])], services: [service('shop', 'cart')] })
+    assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
+    assert.match(wrongWith(plan)?.join() ?? '', reason)
+  }
+})
+
+test('header values are literal text, a timeout of zero is none, and retries are configured', () => {
+  const headers = modify({ set: [{ name: 'x', value: '100% %ENVIRONMENT(TOKEN)%' }] })
+  const rule = { ...TO_CART, ...headers, timeouts: { request: '0s' }, retry: { attempts: 3, codes: [503] } }
+  const { entries } = planned({ httpRoutes: [route([rule])] })
+  const { Headers, TimeoutFilter, RetryFilter } = (entries[1] as HttpRoute).Rules?.[0]?.Filters ?? {}
+  assert.deepEqual({ ...Headers?.[0]?.Set }, { x: '100%% %%ENVIRONMENT(TOKEN)%%' })
+  assert.ok(Number(TimeoutFilter?.RequestTimeout) < 0)
+  assert.deepEqual([RetryFilter?.NumRetries, RetryFilter?.RetryOnStatusCodes], [3, [503]])
+})
