@@ -1,0 +1,118 @@
+/**
+ * Watches the Secrets or ConfigMaps that other objects refer to, each by its name, so that the controller never
+ * receives the cluster's other ones.
+ */
+import { isNamespaceName } from '#mesh'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+
+/** Each watch holds a connection to the API server. */
+export const REFERENCED_OBJECT_LIMITS = { perNamespace: 500, total: 2_500 } as const
+/** In characters. The CA bundles of operating systems are smaller. */
+const MAX_VALUE_LENGTH = 384 * 1024
+/** Any other name could change the field selector. */
+const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/
+
+export interface DataObject extends KubeObject {
+  readonly data?: Readonly<Record<string, string>>
+}
+
+/** Returns an object, or a sentence that says why there is none. An unchanged object keeps its identity. */
+export type DataLookup = (namespace: string, name: string) => DataObject | string
+
+export interface ReferencedObjectsOptions {
+  readonly resource: Resource
+  /** The keys of `data` to cache. */
+  readonly keys: readonly string[]
+  /** The only namespace that the controller may read; by default all. */
+  readonly namespace?: string | undefined
+  readonly onChange: () => void
+}
+
+interface Watch {
+  readonly namespace: string
+  readonly informer: Informer<DataObject>
+  readonly ending: AbortController
+  isListed: boolean
+}
+
+export class ReferencedObjects {
+  readonly #options: ReferencedObjectsOptions
+  readonly #dependencies: InformerDependencies
+  readonly #watches = new Map<string, Watch>()
+  readonly #countByNamespace = new Map<string, number>()
+  readonly #used = new Set<string>()
+
+  constructor(options: ReferencedObjectsOptions, dependencies: InformerDependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+  }
+
+  /** Starts to watch the object if necessary. The result is valid only if the next settle() returns true. */
+  readonly get: DataLookup = (namespace, name) => {
+    const { resource, namespace: only = namespace } = this.#options
+    const key = `${namespace}/${name}`
+    const what = `${resource.kind} "${key}"`
+    if (namespace !== only) {
+      return `${what} cannot be read: create it in namespace "${only}", or set connectInject.apiGateway.allNamespaces`
+    }
+    if (!isNamespaceName(namespace) || !OBJECT_NAME.test(name)) return `${what} does not exist`
+    const watch = this.#watches.get(key) ?? this.#start(namespace, name)
+    if (watch === undefined) {
+      const { perNamespace, total } = REFERENCED_OBJECT_LIMITS
+      return `${what} exceeds the limit of ${perNamespace} referenced ${resource.kind}s in a namespace and ${total} in the cluster`
+    }
+    this.#used.add(key)
+    return watch.informer.get(name) ?? `${what} does not exist`
+  }
+
+  /**
+   * Ends one round of lookups. If all of their objects were known, stops the watches that the round did not use.
+   * Otherwise waits for the new objects, and the caller must repeat the round.
+   *
+   * @returns whether the results of the round are valid
+   */
+  async settle(): Promise<boolean> {
+    const used = new Set(this.#used)
+    this.#used.clear()
+    const pending = [...this.#watches].filter(([key, { isListed }]) => used.has(key) && !isListed)
+    for (const [, watch] of pending) {
+      await watch.informer.ready
+      watch.isListed = true
+    }
+    if (pending.length > 0) return false
+    for (const [key, { namespace, ending }] of this.#watches) {
+      if (used.has(key)) continue
+      ending.abort()
+      this.#watches.delete(key)
+      const count = (this.#countByNamespace.get(namespace) ?? 0) - 1
+      if (count > 0) this.#countByNamespace.set(namespace, count)
+      else this.#countByNamespace.delete(namespace)
+    }
+    return true
+  }
+
+  #start(namespace: string, name: string): Watch | undefined {
+    const count = this.#countByNamespace.get(namespace) ?? 0
+    const { perNamespace, total } = REFERENCED_OBJECT_LIMITS
+    if (count >= perNamespace || this.#watches.size >= total) return undefined
+    const { resource, keys, onChange } = this.#options
+    const ending = new AbortController()
+    const signal = AbortSignal.any([this.#dependencies.signal, ending.signal])
+    const trim = ({ data = {} }: DataObject): DataObject => ({
+      metadata: { name, namespace },
+      data: Object.fromEntries(
+        Object.entries(data).filter(([key, value]) => keys.includes(key) && value.length <= MAX_VALUE_LENGTH),
+      ),
+    })
+    const filter = ({ metadata }: DataObject) => metadata.name === name
+    const informer = new Informer(
+      { resource, namespace, fieldSelector: `metadata.name=${name}`, filter, trim, onChange },
+      { ...this.#dependencies, signal },
+    )
+    const watch = { namespace, informer, ending, isListed: false }
+    this.#watches.set(`${namespace}/${name}`, watch)
+    this.#countByNamespace.set(namespace, count + 1)
+    return watch
+  }
+}
