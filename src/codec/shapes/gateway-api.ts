@@ -82,6 +82,11 @@ export const GatewayTarget = struct('GatewayTarget', {
   /** Whether the target is a ServiceImport: the service in all clusters that export it. */
   ClusterSet: bool,
   TLS: pointer(GatewayBackendTls),
+  /**
+   * Whether the cluster has no such Kubernetes Service. The target is then invalid while its discovery chain leads to
+   * no instance, healthy or not. Otherwise it is a service on machines or in another datacenter.
+   */
+  NotFound: bool,
 })
 export type GatewayTarget = ReturnType<typeof GatewayTarget.of>
 
