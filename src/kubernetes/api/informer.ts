@@ -12,6 +12,7 @@ import { awaitWithoutStuckTimer } from './progress.ts'
 
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
+const NOT_FOUND = 404
 
 export interface InformerOptions<T> extends ListOptions<T> {
   readonly resource: Resource
@@ -21,6 +22,8 @@ export interface InformerOptions<T> extends ListOptions<T> {
   readonly onChange: () => void
   /** Called before `onChange` for each object that was added (no `before`), changed, or deleted (no `now`). */
   readonly onObject?: (now: T | undefined, before: T | undefined) => void
+  /** If set, the informer stops and calls this when the API server does not serve the resource. */
+  readonly onNotServed?: () => void
 }
 
 export interface InformerDependencies {
@@ -76,8 +79,10 @@ export class Informer<T extends KubeObject> {
         }
       } catch (error) {
         if (signal.aborted) return
+        const status = error instanceof HanseError ? error.facts['statusCode'] : undefined
+        if (status === NOT_FOUND && this.#options.onNotServed) return this.#options.onNotServed()
         // 410 Gone: the resource version has expired, so relist to pick up missed changes.
-        if (error instanceof HanseError && error.facts['statusCode'] === GONE) version = ''
+        if (status === GONE) version = ''
         else
           log.warn('failed to watch Kubernetes objects', {
             kind: this.#options.resource.kind,

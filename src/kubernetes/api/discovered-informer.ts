@@ -1,0 +1,96 @@
+/**
+ * An informer for a CRD that another party installs. It finds an API version that the API server serves, and follows
+ * when the CRD is installed, upgraded or deleted.
+ */
+import { sleep, untilAborted } from '#base'
+import { Informer, type InformerDependencies, type InformerOptions } from './informer.ts'
+import type { KubeObject, Resource } from './kube-api.ts'
+import { awaitWithoutStuckTimer } from './progress.ts'
+
+/** The controller may not watch CRDs, so it polls for a missing one. */
+const POLL_MS = 5_000
+
+export interface DiscoveredInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
+  /** The API versions that the caller can read, the preferred one first. By default, that of the resource. */
+  readonly versions?: readonly string[]
+}
+
+export class DiscoveredInformer<T extends KubeObject> {
+  readonly #options: DiscoveredInformerOptions<T>
+  readonly #dependencies: InformerDependencies
+  readonly #known = Promise.withResolvers<void>()
+  readonly #ready: Promise<void>
+  /** Replaced only by an informer that has its list, so that the objects do not vanish while the version changes. */
+  #served: { readonly resource: Resource; readonly informer: Informer<T> } | undefined
+  #isMissing = false
+
+  constructor(options: DiscoveredInformerOptions<T>, dependencies: InformerDependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+    this.#ready = untilAborted(this.#known.promise, dependencies.signal)
+    this.#ready.catch(() => undefined)
+    // The loop fails only when the signal aborts.
+    this.#follow().catch(() => undefined)
+  }
+
+  /** Resolves once the objects have been listed, or the CRD is known to be missing. */
+  get ready(): Promise<void> {
+    return awaitWithoutStuckTimer(this.#ready)
+  }
+
+  /** The resource in the version that the API server serves; undefined while the CRD is missing. */
+  get resource(): Resource | undefined {
+    return this.#served?.resource
+  }
+
+  /** Empty while the CRD is missing. */
+  get all(): readonly T[] {
+    return this.#served?.informer.all ?? []
+  }
+
+  get(name: string, namespace?: string): T | undefined {
+    return this.#served?.informer.get(name, namespace)
+  }
+
+  async #follow(): Promise<void> {
+    const { clock, log, signal } = this.#dependencies
+    const { resource, versions = [resource.version], onChange } = this.#options
+    while (!signal.aborted) {
+      const before = this.#served
+      for (const version of versions) {
+        await this.#watchWhileServed({ ...resource, version })
+        if (this.#served !== before) break
+      }
+      if (this.#served === before && !this.#isMissing) {
+        const crd = `${resource.plural}.${resource.group}`
+        log.info('a CRD is not installed; waiting for it', { crd, versions: versions.join(', ') })
+        this.#isMissing = true
+        this.#served = undefined
+        this.#known.resolve()
+        onChange()
+      }
+      await sleep(clock, this.#isMissing ? POLL_MS : POLL_MS / 10, signal)
+    }
+  }
+
+  async #watchWhileServed(resource: Resource): Promise<void> {
+    const { log, signal } = this.#dependencies
+    const ended = Promise.withResolvers<void>()
+    const onChange = () => {
+      if (this.#isMissing) log.info('a CRD has been installed', { crd: `${resource.plural}.${resource.group}` })
+      this.#isMissing = false
+      this.#served = served
+      this.#known.resolve()
+      this.#options.onChange()
+    }
+    // Each attempt has a signal of its own, so that it leaves no listener on the long-lived one.
+    const attempt = new AbortController()
+    const options = { ...this.#options, resource, onChange, onNotServed: ended.resolve }
+    const served = { resource, informer: new Informer<T>(options, { ...this.#dependencies, signal: attempt.signal }) }
+    try {
+      await untilAborted(ended.promise, signal)
+    } finally {
+      attempt.abort(signal.reason)
+    }
+  }
+}
