@@ -19,19 +19,21 @@ const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=loca
  * Builds a program, unless a binary for the same module contents is cached.
  *
  * @param {string} program - display name
- * @param {{ from: string, package: string }} build - the module directory and the package to build
+ * @param {{ from: string, package: string, command?: string[] }} build - the module directory, the package to build,
+ *   and the arguments of `go` that build it
  * @param {(line: string) => void} say
  * @returns {Promise<{ path: string, problem?: string, hint: string }>} `problem` is set on failure
  */
-export async function installBuild(program, { from, package: built }, say) {
+export async function installBuild(program, { from, package: built, command = ['build'] }, say) {
   const folder = join(root, from)
-  const hash = createHash('sha256')
-  for (const file of readdirSync(folder).sort()) hash.update(readFileSync(join(folder, file)))
+  const hash = createHash('sha256').update([...command, built].join())
+  const files = readdirSync(folder, { recursive: true }).filter((file) => /\.(go|mod|sum)$/.test(file))
+  for (const file of files.sort()) hash.update(readFileSync(join(folder, file)))
   const installed = join(root, '.hanse', 'go', hash.digest('hex').slice(0, 16))
   const hint = `check that "go -C ${from} mod download" works, and that "go version" is at least the version in its go.mod`
   if (!existsSync(installed)) {
     say(`Building ${program} from the Go module in ${from}`)
-    const args = ['-C', folder, 'build', '-trimpath', '-ldflags', '-s -w', '-o', installed, built]
+    const args = ['-C', folder, ...command, '-trimpath', '-ldflags', '-s -w', '-o', installed, built]
     const result = await capture('env', [...ENVIRONMENT, 'go', ...args])
     if (result.code !== 0 || !existsSync(installed)) {
       return { path: installed, problem: `go exited with code ${result.code}: ${result.output.trim()}`, hint }

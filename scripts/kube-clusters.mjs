@@ -1,5 +1,5 @@
 /**
- * Provides Kubernetes clusters with this checkout's image for `npm run test:kube` and `npm run bench:kube`.
+ * Provides Kubernetes clusters with this checkout's image for `npm run test:kube`, `test:conformance` and `bench:kube`.
  *
  * By default, the harness in `KUBE_HARNESS` creates the clusters, and they are deleted afterwards. `--contexts a,b`
  * uses two existing clusters from the user's kubeconfig and needs no harness. Clusters that the harness did not create
@@ -64,10 +64,11 @@ export async function installHarness() {
  * installation.
  *
  * @param {string | undefined} contexts - comma-separated contexts of existing clusters
+ * @param {string[]} [created] - the clusters to create if `contexts` is not given
  * @returns {Promise<{ problem?: string, hint?: string, leftOut?: string[], end: () => Promise<unknown> }>} `end`
  *   deletes the clusters that were created; `leftOut` lists the test files that cannot run on these clusters
  */
-export async function prepareClusters(contexts) {
+export async function prepareClusters(contexts, created = NAMES) {
   const harness = harnessFolder()
   process.env[HARNESS_VARIABLE] = harness
   const end = async () => {}
@@ -81,7 +82,7 @@ export async function prepareClusters(contexts) {
     const hint = `run "${join(harness, 'install')}" to see the error`
     return { problem: `the harness installer exited with code ${code}`, hint, end }
   }
-  const names = contexts === undefined ? NAMES : contexts.split(',')
+  const names = contexts === undefined ? created : contexts.split(',')
   process.env.HANSE_KUBE_CONTEXTS = names.join()
   if (contexts !== undefined) {
     const loaded = await loadImage(harness, names)

@@ -186,7 +186,9 @@ function runCi(t: TestContext, failing = 'none', script = '.ci/run') {
 test('.ci/run runs npm test and then every other suite, and also counts suites that run in parallel', (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const suites = Object.keys(scripts).filter((name) => name.startsWith('test:'))
-  const others = [...suites, 'build', 'check'].map((name) => `run ${name}`).concat('start -- --check')
+  const others = [...suites, 'build', 'check']
+    .map((name) => (name === 'test:conformance' ? `run ${name} -- --short` : `run ${name}`))
+    .concat('start -- --check')
   const { status, calls, last } = runCi(t)
   assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])
   const all = 2 * (suites.length + 2) + 2
@@ -203,7 +205,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
   assert.deepEqual(
     calls.sort(),
     runCi(t)
-      .calls.map((call) => `${call} (long)`)
+      .calls.map((call) => `${call.replace(' -- --short', '')} (long)`)
       .sort(),
   )
   assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)
@@ -214,7 +216,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
   )
 })
 
-test('.ci/run gives a suite its time budget, capped by the remainder of a total below 75 minutes', () => {
+test('.ci/run gives a suite its time budget, capped by the remainder of a total below 70 minutes', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
   const [budgetOf] = /^budget_of\(\) \{$[\s\S]*?^\}$/m.exec(text) ?? []
@@ -225,7 +227,7 @@ test('.ci/run gives a suite its time budget, capped by the remainder of a total 
     })
   const [whole, rest, none] = budgets(20, 60, 80)
   assert.equal(whole, 45)
-  assert.ok(rest !== undefined && rest > 5 && rest < 15)
+  assert.ok(rest !== undefined && rest > 5 && rest < 10)
   assert.ok(none !== undefined && none > 0 && none < 1)
 })
 

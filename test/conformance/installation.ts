@@ -1,0 +1,57 @@
+/**
+ * Installs what the conformance suites need in dc1 and dc2: the CRDs of both APIs, and a federation with ACLs.
+ */
+import { fileURLToPath } from 'node:url'
+import type { Clusters } from '../kube/clusters.ts'
+import { Installation } from '../kube/installation.ts'
+
+const MODULE = fileURLToPath(new URL('./', import.meta.url))
+const CONTEXTS = ['dc1', 'dc2']
+
+/** Some 60 pods must fit on a node with two cores. */
+const SMALL = { resources: { requests: { cpu: '10m' } } }
+
+/** `hanse k8s federate` adds TLS, ACLs, gossip encryption and namespaces. */
+const VALUES = {
+  server: { replicas: 1 },
+  meshGateway: { replicas: 1 },
+  connectInject: {
+    default: true,
+    sidecarProxy: SMALL,
+    apiGateway: { enabled: true, allNamespaces: true, meshRoutes: true, managedGatewayClass: SMALL },
+    multiClusterServices: { enabled: true },
+  },
+}
+
+/** The suites know nothing of intentions, and ACLs deny every call by default. */
+const ALLOW_ALL = {
+  apiVersion: 'consul.hashicorp.com/v1alpha1',
+  kind: 'ServiceIntentions',
+  metadata: { name: 'allow-all' },
+  spec: { destination: { name: '*', namespace: '*' }, sources: [{ name: '*', namespace: '*', action: 'allow' }] },
+}
+
+export async function install(clusters: Clusters): Promise<void> {
+  const definitions = definitionFiles(clusters)
+  for (const context of CONTEXTS) clusters.sh(`kubectl --context ${context} apply --server-side ${definitions}`)
+  clusters.write('values.json', VALUES)
+  const values = '-primary-values values.json -secondary-values values.json'
+  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
+  const primary = new Installation(clusters, 'dc1')
+  clusters.write('allow-all.json', ALLOW_ALL)
+  await clusters.until('the intention is admitted', primary.kubectl('apply --filename allow-all.json'))
+  clusters.sh(primary.kubectl('wait --for=condition=Synced serviceintentions/allow-all --timeout=120s'))
+}
+
+/** The experimental channel of the Gateway API is the only one that has `retry`. */
+function definitionFiles(clusters: Clusters): string {
+  const folderOf = (module: string): string =>
+    JSON.parse(clusters.sh(`GOTOOLCHAIN=local go -C ${MODULE} mod download -json ${module}`)).Dir
+  const patterns = [
+    `${folderOf('sigs.k8s.io/gateway-api')}/config/crd/experimental/gateway.networking.k8s.io_*.yaml`,
+    `${folderOf('sigs.k8s.io/mcs-api')}/config/crd/*.yaml`,
+  ]
+  // The admission policy among them forbids other versions of the CRDs, which the Kubernetes tests install.
+  const files = clusters.sh(`grep --files-with-matches '^kind: CustomResourceDefinition' ${patterns.join(' ')}`)
+  return `--filename ${files.trim().split('\n').join()}`
+}
