@@ -40,6 +40,13 @@ export {
   kubernetesGatewayProblem,
   kubernetesRouteProblem,
 } from './gateway-api/record-problems.ts'
+export * from './gateway-api/route-table.ts'
+export {
+  isMissingBackend,
+  type RouteTargetSource,
+  routeTargetResolver,
+  withRouteTable,
+} from './gateway-api/route-targets.ts'
 export {
   createLegacyIntention,
   removeIntention,
@@ -83,6 +90,7 @@ export { withNormalizedKeys } from './opaque-config.ts'
 export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
 export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
+export { backendEntryNode } from './proxy-config/api-gateway-chain.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
 export {
   buildGatewayService,

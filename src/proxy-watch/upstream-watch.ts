@@ -182,7 +182,7 @@ export class UpstreamWatch {
   }
 }
 
-/** Adds the settings of the Kubernetes Service port, which only the queries of implicit upstreams already have. */
+/** Adds the settings of the Kubernetes Service port, which the queries of implicit upstreams and of routes already have. */
 function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): UpstreamQuery {
   const { name, datacenter, port } = query
   const remote = datacenter === here ? undefined : tx.federationStates.get(datacenter)
@@ -197,7 +197,7 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
-    return upstreamChain(entrySource(tx), isOptional ? query : withServicePort(tx, query, here))
+    return upstreamChain(entrySource(tx), isOptional || query.servicePort ? query : withServicePort(tx, query, here))
   } catch (error) {
     if (!isOptional) throw error
     return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })

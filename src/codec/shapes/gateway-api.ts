@@ -79,6 +79,8 @@ export const GatewayTarget = struct('GatewayTarget', {
   Record: string,
   /** The port of the Kubernetes Service or ServiceImport. */
   Port: int,
+  /** The name of that port, or its number if it has no name. A headless Service's record has other port numbers. */
+  PortName: string,
   /** Whether the target is a ServiceImport: the service in all clusters that export it. */
   ClusterSet: bool,
   TLS: pointer(GatewayBackendTls),

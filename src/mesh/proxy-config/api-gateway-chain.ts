@@ -67,7 +67,7 @@ export function buildVirtualHostUpstream(
 }
 
 /** Returns the first node of a service's chain after its router. */
-function entryNode({ Chain }: ResolvedUpstream): string {
+export function backendEntryNode({ Chain }: ResolvedUpstream): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
 }
@@ -84,7 +84,7 @@ function nextNode(
 ): { readonly next: string; readonly own?: Filters } {
   const known = (rule.Services ?? []).flatMap((backend) => {
     const service = services.get(backend.Name)
-    return service ? [{ said: backend, node: entryNode(service) }] : []
+    return service ? [{ said: backend, node: backendEntryNode(service) }] : []
   })
   const [only] = known
   if (!only) return { next: '' }

@@ -66,7 +66,7 @@ export function upstreamOf(
 /** The fields of an upstream query that determine its chain and clusters. */
 export type ChainQuery = Pick<
   UpstreamQuery,
-  'name' | 'port' | 'host' | 'servicePort' | 'datacenter' | 'chain' | 'isOptional'
+  'name' | 'port' | 'host' | 'servicePort' | 'routeProtocol' | 'datacenter' | 'chain' | 'isOptional'
 >
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
@@ -75,11 +75,12 @@ export const chainQuery = ({
   port,
   host,
   servicePort,
+  routeProtocol,
   datacenter,
   chain,
   isOptional,
 }: UpstreamQuery): ChainQuery => ({
-  ...{ name, port, host, servicePort, datacenter, chain },
+  ...{ name, port, host, servicePort, routeProtocol, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 

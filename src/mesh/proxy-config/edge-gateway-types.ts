@@ -44,6 +44,8 @@ export interface IngressConfig {
   readonly Listeners: readonly IngressListenerConfig[]
   /** Certificates that listeners serve instead of the leaf certificate. */
   readonly Certificates: readonly IngressCertificate[]
+  /** The name of the certificate that the gateway presents to applications that it calls with TLS. */
+  readonly ClientCertificate?: string
   /** The upstreams that listeners reference by `ID`. */
   readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */

@@ -13,6 +13,7 @@ import type {
   JwtRequirement,
   RequestNormalization,
 } from '#codec'
+import type { RouteTable } from '../gateway-api/route-table.ts'
 
 /** The complete configuration of one sidecar. */
 export interface SidecarConfig {
@@ -227,6 +228,8 @@ export interface ResolvedUpstream {
   readonly Limits: UpstreamLimits
   /** The opaque, user-supplied upstream configuration, such as passive health checks and escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
+  /** Gateway API routes that replace the routing of `Chain`, and the upstreams that they refer to. Envoy only. */
+  readonly Routing?: { readonly Table: RouteTable; readonly Upstreams: readonly ResolvedUpstream[] }
 }
 
 /** Transparent proxy: routes the application's redirected connections by their original destination. */

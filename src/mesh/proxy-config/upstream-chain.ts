@@ -21,7 +21,7 @@ import type { EntrySource } from '../entries/entry-source.ts'
 import { isL7Protocol, selectionSni } from '../names.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
-type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort'>
+type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'routeProtocol'>
 
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
@@ -60,6 +60,7 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
     return withClusterPrefix(pod, [`pod_${host}`, port && `port_${port}`])
   }
   if (servicePort) return servicePortChain(source, query, servicePort)
+  if (query.routeProtocol) return servicePortChain(source, query, { protocol: '', isMain: true, hasAffinity: false })
   if (port === '') return compileChain(source, chain)
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
@@ -79,7 +80,7 @@ export function portAtTarget({ chain, port, servicePort }: Query, { Service, Dat
 function servicePortChain(source: EntrySource, query: Query, settings: ServicePortSettings): CompiledDiscoveryChain {
   const { chain, port } = query
   const ofEntries = serviceProtocol(source, chain.service)
-  const protocol = portProtocol(source, query, settings)
+  const protocol = withRouteProtocol(portProtocol(source, query, settings), ofEntries, query)
   let compiled = withSelectionSnis(protocol ? compileAs(protocol, source, query) : compileChain(source, chain), query)
   // Routers and splitters need a protocol in config entries, and adding one must not start to end the port's streams.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
@@ -118,6 +119,13 @@ function portProtocol(source: EntrySource, { chain }: Query, { protocol, isMain 
   // The defaults of an explicit upstream repeat the L7 protocol of proxy-defaults as an override.
   const isInherited = override === '' || (override !== 'tcp' && override === serviceProtocol(source, chain.service))
   return isInherited ? protocol : ''
+}
+
+/** Raises a port's protocol to the one that a Gateway API route needs. */
+function withRouteProtocol(ofPort: string, ofEntries: string, { routeProtocol }: Query): string {
+  if (!routeProtocol) return ofPort
+  const protocol = ofPort || ofEntries
+  return upstreamCodec(protocol) === 'http2' ? protocol : routeProtocol
 }
 
 const upstreamCodec = (protocol: string): string => (protocol === 'http2' || protocol === 'grpc' ? 'http2' : 'plain')

@@ -29,6 +29,11 @@ export interface UpstreamQuery {
   /** The host name of a single pod. */
   readonly host?: string | undefined
   readonly servicePort?: ServicePortSettings | undefined
+  /**
+   * Set for the backend of a Gateway API route: the protocol to speak even if the port's protocol is `tcp`. With `http`,
+   * a port that is declared as HTTP/2 stays so.
+   */
+  readonly routeProtocol?: 'http' | 'http2' | undefined
   /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
   readonly chain: ChainRequest

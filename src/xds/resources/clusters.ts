@@ -16,10 +16,16 @@ import { PANIC_MODE_DISABLED, seconds } from './values.ts'
 /** The proxy config fields of any proxy that has upstreams. */
 type Caller = Pick<SidecarConfig, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
 
+/** Adds the backends of the upstreams' route tables. They come last, so that an upstream's own settings win. */
+const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly ResolvedUpstream[] => [
+  ...upstreams,
+  ...upstreams.flatMap(({ Routing }) => Routing?.Upstreams ?? []),
+]
+
 /** Returns the deduplicated clusters of all upstreams. */
 export function upstreamClusters(proxyConfig: Caller): Cluster[] {
   const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
-  return proxyConfig.Upstreams.flatMap((upstream) =>
+  return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
     Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
       const cluster = byName.get(name)
       byName.delete(name)
@@ -88,7 +94,7 @@ function targetCluster(
 
 /** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
 export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>
-  upstreams.find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
+  withRouteBackends(upstreams).find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
 
 /** Returns the endpoints of all EDS clusters. */
 export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)

@@ -1,6 +1,7 @@
 /**
  * Envoy's terminal network filters: the HTTP connection manager (L7) and the TCP proxy (L4).
  */
+import type { WeightedCluster } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Filter, HttpFilter, RouteConfiguration } from './kinds.ts'
 import { ADS, speaksHttp2 } from './values.ts'
@@ -69,6 +70,16 @@ export type TcpDestination = Pick<
   Message<'envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'>,
   'cluster' | 'weighted_clusters' | 'max_connect_attempts' | 'hash_policy'
 >
+
+/** Returns the destination for clusters whose weights are in percent. */
+export function tcpDestination(splits: readonly WeightedCluster[]): TcpDestination {
+  if (splits.length === 1) return { cluster: splits[0]!.Cluster }
+  return {
+    weighted_clusters: {
+      clusters: splits.map(({ Weight, Cluster }) => ({ name: Cluster, weight: Math.round(Weight * 100) })),
+    },
+  }
+}
 
 /** Builds a TCP proxy filter. */
 export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filter => ({

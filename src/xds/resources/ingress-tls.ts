@@ -8,7 +8,8 @@ import type { Secret, TransportSocket } from './kinds.ts'
 import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from './tls.ts'
 import { ADS, speaksHttp2 } from './values.ts'
 
-const secretName = (certificate: string) => `certificate:${certificate}`
+/** The name of the SDS secret with one of the gateway's certificates. */
+export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
 
 /**
  * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
@@ -16,7 +17,7 @@ const secretName = (certificate: string) => `certificate:${certificate}`
  */
 export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
   Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
-    name: secretName(Name),
+    name: certificateSecretName(Name),
     tls_certificate: AreFiles
       ? {
           certificate_chain: { filename: Certificate },
@@ -28,7 +29,7 @@ export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
 
 /** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
 export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: IngressListenerConfig): TransportSocket {
-  const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(secretName)
+  const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(certificateSecretName)
   const alpn = !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
   return {
     name: 'tls',

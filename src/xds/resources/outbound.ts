@@ -8,8 +8,10 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
-import { httpConnectionManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import { httpConnectionManager, type TcpDestination, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
+import { CORS_FILTER } from './route-filters.ts'
+import { tableRoutes } from './route-table.ts'
 import { upstreamRouteConfiguration } from './routes.ts'
 import { addressOf, connectionBalance } from './values.ts'
 
@@ -37,7 +39,9 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isL7Protocol(upstream.Protocol)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
-  return [upstreamRouteConfiguration(upstream, routeConfigName(proxyConfig, upstream), host)]
+  const { Routing } = upstream
+  const routes = Routing && tableRoutes(Routing.Table, new Map(Routing.Upstreams.map((each) => [each.ID, each])))
+  return [upstreamRouteConfiguration(upstream, routeConfigName(proxyConfig, upstream), host, routes)]
 }
 
 /**
@@ -83,7 +87,12 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
   const statPrefix = upstreamStatPrefix(upstream)
   if (!isL7Protocol(Protocol))
     return tcpProxyWithRetries(statPrefix, { ...tcpDestination(Splits), ...tcpHashPolicy(upstream) })
-  return httpConnectionManager({ statPrefix, protocol: Protocol, routes })
+  return httpConnectionManager({
+    statPrefix,
+    protocol: Protocol,
+    routes,
+    filters: upstream.Routing ? [CORS_FILTER] : [],
+  })
 }
 
 /**
@@ -94,13 +103,4 @@ function tcpHashPolicy({ Chain }: ResolvedUpstream): TcpDestination {
   if (!hasSessionAffinity(Chain)) return {}
   const policies = Chain.Nodes?.[Chain.StartNode]?.LoadBalancer?.HashPolicies ?? []
   return policies.some(({ SourceIP }) => SourceIP) ? { hash_policy: [{ source_ip: {} }] } : {}
-}
-
-function tcpDestination(splits: ResolvedUpstream['Splits']): TcpDestination {
-  if (splits.length === 1) return { cluster: splits[0]!.Cluster }
-  return {
-    weighted_clusters: {
-      clusters: splits.map(({ Weight, Cluster }) => ({ name: Cluster, weight: Math.round(Weight * 100) })),
-    },
-  }
 }

@@ -26,10 +26,15 @@ const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
 /** The route configuration of an upstream. */
-export function upstreamRouteConfiguration(upstream: ResolvedUpstream, name: string, host: string): RouteConfiguration {
+export function upstreamRouteConfiguration(
+  upstream: ResolvedUpstream,
+  name: string,
+  host: string,
+  routes = routesOf(upstream),
+): RouteConfiguration {
   return {
     name,
-    virtual_hosts: [{ name: host, domains: ['*'], routes: routesOf(upstream) }],
+    virtual_hosts: [{ name: host, domains: ['*'], routes }],
     // Makes Envoy keep its current routes rather than accept a route to an unknown cluster.
     validate_clusters: true,
   }
@@ -55,6 +60,8 @@ function routeTo(
   match: Match,
   destination: RouteDestination | undefined,
 ): Route[] {
+  // An API gateway's rule without backends must not leave its requests to the next rule.
+  if (nodeName === '') return [{ match, direct_response: { status: 500 } }]
   const node = upstream.Chain.Nodes?.[nodeName]
   if (!node) return []
   const headers = toEnvoyHeaderFields(destination)
@@ -155,7 +162,7 @@ function actionOf(destination: RouteDestination | undefined, { Resolver, LoadBal
 type RetryPolicy = NonNullable<Action['retry_policy']>
 
 /** Retries a failed request on a different instance, if there is one. */
-const RETRY_OTHER_HOST: RetryPolicy = {
+export const RETRY_OTHER_HOST: RetryPolicy = {
   retry_host_predicate: [
     {
       name: 'envoy.retry_host_predicates.previous_hosts',

@@ -128,7 +128,7 @@ export type TrustedRoots = Pick<
 >
 
 /** The system CA bundle, at the path that most distributions and images use. */
-const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/certs/ca-certificates.crt' } }
+export const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/certs/ca-certificates.crt' } }
 
 /** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
 export function publicTls(host: string, roots = SYSTEM_ROOTS): TransportSocket {

@@ -1,0 +1,166 @@
+/**
+ * Compiles HTTPRoutes and GRPCRoutes into a route table: their rules in the Gateway API's order of precedence.
+ *
+ * A table refers to its backends by upstream ID, so that each backend's splitter and resolver apply. The table takes
+ * the place of the backend's router.
+ */
+import type {
+  GatewayBackendTls,
+  GatewayFilters,
+  GatewayRouteMatch,
+  GatewayRule,
+  GatewayTarget,
+  GatewayValueMatch,
+  KubernetesRoute,
+} from '#codec'
+import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
+
+/** The routes for one virtual host of a gateway, or for one upstream of a sidecar. */
+export interface RouteTable {
+  /** The first route that matches wins. A request that matches none gets status 404. */
+  readonly Routes: readonly TableRoute[]
+  /** The port of a redirect that has neither a port nor a scheme; 0 keeps the port of the Host header. */
+  readonly Port: number
+  /** Whether clients use TLS, which makes 443 the port that a redirect omits. */
+  readonly IsTls: boolean
+  /** Whether a request has no timeout unless its rule or its backend's resolver sets one. */
+  readonly Untimed: boolean
+}
+
+/** One match of a rule. */
+export interface TableRoute extends Pick<GatewayRule, 'RequestTimeoutMs' | 'BackendTimeoutMs' | 'Retry'> {
+  /** The `ID` of the KubernetesRoute, and the index of the rule in it. */
+  readonly Route: string
+  readonly Rule: number
+  readonly IsGrpc: boolean
+  readonly Match: GatewayRouteMatch
+  readonly Filters: TableFilters
+  /** The backends that have a weight. */
+  readonly Backends: readonly TableBackend[]
+}
+
+/** The filters of a rule or a backend, with the valid mirrors. */
+export interface TableFilters extends Omit<GatewayFilters, 'Mirrors'> {
+  readonly Mirrors: readonly (TableTarget & { readonly Percent: number })[]
+}
+
+/** Where requests or connections go. */
+export interface TableTarget {
+  /** The `ID` of an upstream; empty for an invalid backend, whose share of the traffic fails. */
+  readonly Upstream: string
+  /** TLS to the application, inside the mTLS connection to its sidecar. */
+  readonly TLS: GatewayBackendTls | null
+}
+
+/** A weighted backend of a rule. */
+export interface TableBackend extends TableTarget {
+  readonly Weight: number
+  readonly Filters: TableFilters
+}
+
+/** Returns the upstream query for a target of a route, or undefined if the target is invalid. */
+export type TargetResolver = (target: GatewayTarget, routeKind: string) => UpstreamQuery | undefined
+
+/** Routes, and the distinct queries for the upstreams that they refer to. */
+export interface CompiledRoutes {
+  readonly routes: readonly TableRoute[]
+  readonly queries: readonly UpstreamQuery[]
+}
+
+const ANY_REQUEST: GatewayRouteMatch = {
+  Path: { Name: '', Type: 'prefix', Value: '/' },
+  Method: '',
+  Headers: null,
+  Query: null,
+}
+
+const compareText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
+
+/** Orders routes from the oldest to the newest, and then by namespace and name. */
+export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
+  compareText(a.CreatedAt, b.CreatedAt) || compareText(`${a.Namespace}/${a.Name}`, `${b.Namespace}/${b.Name}`)
+
+/**
+ * Compiles the rules of routes, which may be in any order. Hostnames and parents are the caller's concern. Each rule of
+ * a TCPRoute becomes a route that matches everything.
+ *
+ * @param options.originatesTls - whether the proxy applies a backend's `TLS`, as only gateways do
+ */
+export function compileRoutes(
+  records: readonly KubernetesRoute[],
+  resolve: TargetResolver,
+  { originatesTls = false } = {},
+): CompiledRoutes {
+  const queries = new Map<string, UpstreamQuery>()
+  const routes = records.toSorted(byRouteAge).flatMap(({ ID, Kind, Rules }) => {
+    const targetOf = (given: GatewayTarget): TableTarget => {
+      const target = originatesTls ? given : { ...given, TLS: null }
+      const query = resolve(target, Kind)
+      if (query) queries.set(query.id, query)
+      return query ? { Upstream: query.id, TLS: target.TLS } : { Upstream: '', TLS: null }
+    }
+    const filtersOf = ({ Mirrors, ...filters }: GatewayFilters): TableFilters => ({
+      ...filters,
+      Mirrors: (Mirrors ?? [])
+        .flatMap(({ Target, Percent }) => (Percent > 0 ? [{ ...targetOf(Target), Percent }] : []))
+        .filter(({ Upstream }) => Upstream !== ''),
+    })
+    return (Rules ?? []).flatMap(({ Name: _, Matches, Filters, Backends, ...settings }, Rule) => {
+      const rule = {
+        ...{ ...settings, Route: ID, Rule, IsGrpc: Kind === 'GRPCRoute', Filters: filtersOf(Filters) },
+        Backends: (Backends ?? [])
+          .filter(({ Weight }) => Weight > 0)
+          .map(({ Target, Weight, Filters: own }) => ({ ...targetOf(Target), Weight, Filters: filtersOf(own) })),
+      }
+      return (Matches?.length ? Matches : [ANY_REQUEST]).map((match) => ({ ...rule, Match: normalized(match) }))
+    })
+  })
+  return { routes: routes.sort(byPrecedence), queries: [...queries.values()] }
+}
+
+/** A prefix loses its trailing slashes, and only the first condition on a name counts. */
+function normalized({ Path, Method, Headers, Query }: GatewayRouteMatch): GatewayRouteMatch {
+  const isPrefix = Path.Type !== 'exact' && Path.Type !== 'regex'
+  return {
+    Path: isPrefix ? { Name: '', Type: 'prefix', Value: withoutTrailingSlashes(Path.Value) || '/' } : Path,
+    Method,
+    Headers: firstOfEach(Headers, (name) => name.toLowerCase()),
+    Query: firstOfEach(Query, String),
+  }
+}
+
+/** Removes the slashes at the end of a path, so that `/` becomes empty. */
+export function withoutTrailingSlashes(path: string): string {
+  let end = path.length
+  while (path[end - 1] === '/') end--
+  return path.slice(0, end)
+}
+
+const firstOfEach = (matches: readonly GatewayValueMatch[] | null, keyOf: (name: string) => string) =>
+  [...Map.groupBy(matches ?? [], ({ Name }) => keyOf(Name)).values()].map((same) => same[0]!)
+
+type Ranked = Pick<TableRoute, 'Match' | 'IsGrpc'>
+
+/**
+ * The Gateway API leaves the rank of a regex open. It precedes all prefixes, as in an `http-route` entry. In a GRPCRoute
+ * it follows the prefixes that name a service, because it may name only a method.
+ */
+function pathRank({ Match: { Path }, IsGrpc }: Ranked): number {
+  if (Path.Type === 'exact') return 0
+  if (Path.Type === 'regex') return IsGrpc ? 3 : 1
+  return Path.Value === '/' ? 4 : 2
+}
+
+/** Orders matches from the most to the least specific. A stable sort leaves ties to the older route and earlier rule. */
+export const byPrecedence = (a: Ranked, b: Ranked): number =>
+  pathRank(a) - pathRank(b) ||
+  b.Match.Path.Value.length - a.Match.Path.Value.length ||
+  Number(b.Match.Method !== '') - Number(a.Match.Method !== '') ||
+  (b.Match.Headers?.length ?? 0) - (a.Match.Headers?.length ?? 0) ||
+  (b.Match.Query?.length ?? 0) - (a.Match.Query?.length ?? 0)
+
+/** Returns the targets of a route: its backends and all mirrors. */
+export const tableTargets = ({ Filters, Backends }: TableRoute): readonly TableTarget[] => [
+  ...Filters.Mirrors,
+  ...Backends.flatMap((backend) => [backend, ...backend.Filters.Mirrors]),
+]

@@ -1,0 +1,98 @@
+/**
+ * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
+ */
+import type { GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
+import { serviceNameProblem } from '../entries/envoy/values.ts'
+import { isL7Protocol, servicePortName } from '../names.ts'
+import { backendUpstreamQuery } from '../proxy-config/build-ingress.ts'
+import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
+import type { ResolvedUpstream } from '../proxy-config/types.ts'
+import { type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from '../proxy-config/upstreams.ts'
+import { type RouteTable, type TargetResolver, tableTargets } from './route-table.ts'
+
+/** The state that targets are resolved in. A read transaction fits. */
+export interface RouteTargetSource {
+  readonly kubernetesServices: { ofService(service: string): readonly KubernetesService[] }
+}
+
+/** Returns the function that maps a route's targets to the upstream queries of one proxy. */
+export const routeTargetResolver =
+  (context: UpstreamContext, source: RouteTargetSource): TargetResolver =>
+  (target, routeKind) => {
+    const { Service, Record } = target
+    if (Service === '' || target.ClusterSet || serviceNameProblem(Service, context.datacenter)) return undefined
+    const record = source.kubernetesServices.ofService(Service).find(({ ID }) => ID === Record)
+    const port = record && portOf(record, target)
+    if (record && !port) return undefined
+    return targetQuery(context, target, port, routeProtocolOf(target, routeKind))
+  }
+
+/** TLS to the application is opaque to the mesh, like the connections of a TCPRoute. */
+const routeProtocolOf = ({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] =>
+  TLS || routeKind === 'TCPRoute' ? undefined : routeKind === 'GRPCRoute' ? 'http2' : 'http'
+
+const DEFAULT_PORT: KubernetesServicePort = { Port: 0, Name: '', Protocol: '', Default: true }
+
+/**
+ * The record of a headless Service lists the pods' port numbers, so its ports are found by name. Only its main port can
+ * be without a name.
+ */
+function portOf({ Ports, AnyPort, ClusterIPs }: KubernetesService, { Port, PortName }: GatewayTarget) {
+  const main = Ports?.find(({ Default }) => Default)
+  const listed =
+    Ports?.find(({ Name }) => Name !== '' && Name === PortName) ?? Ports?.find((each) => each.Port === Port)
+  if (listed) return listed
+  if (AnyPort || Port === 0) return main ?? DEFAULT_PORT
+  return !ClusterIPs?.length && main?.Name === '' ? main : undefined
+}
+
+/** Ends the upstream ID of a backend that is not a Kubernetes Service. */
+const NOT_FOUND = '?not-found'
+
+/** The ID lists everything that makes two queries for a service differ, and no other upstream has its prefix. */
+function targetQuery(
+  context: UpstreamContext,
+  { Service: name, NotFound }: GatewayTarget,
+  found: KubernetesServicePort | undefined,
+  routeProtocol: UpstreamQuery['routeProtocol'],
+): UpstreamQuery {
+  const { Name: port, Protocol: protocol, Default: isMain } = found ?? DEFAULT_PORT
+  const settings = found ? `?${isMain ? 'main' : 'secondary'}${protocol && `?protocol=${protocol}`}` : ''
+  const id = `?route=${routeProtocol ?? 'tcp'}:${servicePortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
+  const query =
+    context.proxy.Kind === 'connect-proxy'
+      ? upstreamQueryFor(context, { name, port, datacenter: context.datacenter }, undefined)
+      : backendUpstreamQuery(context, name, id)
+  return {
+    ...{ ...query, id, port, routeProtocol },
+    servicePort: found && { protocol, isMain, hasAffinity: false },
+    listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
+  }
+}
+
+/**
+ * Whether an upstream is a backend that does not exist. Without a Kubernetes Service, a name may still lead to machines
+ * or, through a resolver, to other services and datacenters.
+ */
+export const isMissingBackend = ({ upstream, clusters }: BuiltUpstream): boolean =>
+  upstream.ID.endsWith(NOT_FOUND) &&
+  clusters.every(({ Targets }) => Targets.every(({ Endpoints, Pending }) => Endpoints.length === 0 && !Pending))
+
+/**
+ * Makes a sidecar's upstream follow a route table instead of its discovery chain. The clusters of the table's upstreams
+ * must be among the sidecar's `Clusters`.
+ *
+ * @param built - the upstreams that were built for the table's queries, by ID, except for isMissingBackend()
+ */
+export function withRouteTable(
+  upstream: ResolvedUpstream,
+  Table: RouteTable,
+  built: ReadonlyMap<string, ResolvedUpstream>,
+): ResolvedUpstream {
+  const ids = new Set(Table.Routes.flatMap(tableTargets).map(({ Upstream }) => Upstream))
+  return {
+    ...upstream,
+    Protocol: isL7Protocol(upstream.Protocol) ? upstream.Protocol : 'http',
+    Routing: { Table, Upstreams: [...ids].flatMap((id) => built.get(id) ?? []) },
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * Converts a Gateway API route table to Envoy routes: matches, weighted backends, timeouts, retries and mirrors.
+ */
+import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
+import {
+  backendEntryNode,
+  type ResolvedUpstream,
+  type RouteTable,
+  type TableBackend,
+  type TableRoute,
+  type TableTarget,
+} from '#mesh'
+import type { Message } from '../messages.ts'
+import { backendTlsClusterName } from './backend-tls.ts'
+import type { Route } from './kinds.ts'
+import { corsFields, headerFields, redirectRoutes, rewriteFields } from './route-filters.ts'
+import { DEFAULT_RETRIES, hashPolicies, RETRY_OTHER_HOST, toEnvoyHeaderFields } from './routes.ts'
+import { routeTimeout, seconds } from './values.ts'
+
+type Action = Message<'envoy.config.route.v3.RouteAction'>
+type Match = Message<'envoy.config.route.v3.RouteMatch'>
+type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
+
+const NS_PER_MS = 1e6
+const FRACTIONS = 10_000
+const MILLION = 1_000_000
+
+/** Returns the Envoy routes of a table, in match order. */
+export const tableRoutes = (table: RouteTable, upstreams: Upstreams): Route[] =>
+  table.Routes.flatMap((route) => envoyRoutes(route, table, upstreams))
+
+/** What Envoy does with a share of a rule's requests. */
+interface Share {
+  /** The shares of a rule add up to 1. */
+  readonly fraction: number
+  /** Envoy routes without the clusters. Only a redirect has several, which differ in their matches. */
+  readonly routes: readonly Route[]
+  readonly cluster?: WeightedCluster
+}
+
+/**
+ * Returns the Envoy routes for one route of a table. Envoy has most settings per route and not per weighted cluster, so
+ * shares with different settings get a route each. Envoy compares every `runtime_fraction` with the same random number,
+ * which makes the fractions cumulative.
+ */
+export function envoyRoutes(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): Route[] {
+  const shares = sharesOf(route, table, upstreams)
+  const first = shares[0]!
+  const settings = JSON.stringify(first.routes)
+  if (shares.every(({ routes }) => JSON.stringify(routes) === settings)) return withClusters(first.routes, shares)
+  let sum = 0
+  return shares.flatMap((share, index) => {
+    sum += share.fraction
+    const routes = withClusters(share.routes, [share])
+    if (index === shares.length - 1) return routes
+    const default_value = { numerator: Math.round(sum * FRACTIONS), denominator: 'TEN_THOUSAND' } as const
+    return routes.map((each) => ({ ...each, match: { ...each.match, runtime_fraction: { default_value } } }))
+  })
+}
+
+function withClusters(routes: readonly Route[], shares: readonly Share[]): Route[] {
+  const clusters = shares.flatMap(({ cluster, fraction }) =>
+    cluster ? [{ ...cluster, weight: Math.max(1, Math.round(fraction * MILLION)) }] : [],
+  )
+  const { name, weight: _, ...headers } = clusters[0] ?? {}
+  if (name === undefined) return [...routes]
+  const isPlain = clusters.length === 1 && Object.keys(headers).length === 0
+  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters: { clusters } }
+  return routes.map((each) => ({ ...each, route: { ...destination, ...each.route } }))
+}
+
+function sharesOf(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): readonly Share[] {
+  const match = matchOf(route.Match)
+  const sharesFor = (backend: TableBackend | undefined, fraction: number): readonly Share[] => {
+    const filters = backend ? [route.Filters, backend.Filters] : [route.Filters]
+    const common: Route = { match, ...headerFields(filters), ...corsFields(filters) }
+    const redirect = filters.findLast(({ Redirect }) => Redirect)?.Redirect
+    if (redirect) return [{ fraction, routes: redirectRoutes(common, redirect, route.Match.Path, table) }]
+    const parts = backend ? partsOf(backend, route.IsGrpc, upstreams) : []
+    // Envoy turns status 503 into the gRPC status UNAVAILABLE.
+    const failure = { ...common, direct_response: { status: route.IsGrpc ? 503 : 500 } }
+    if (parts.length === 0) return [{ fraction, routes: [failure] }]
+    const mirrors = filters.flatMap(({ Mirrors }) => Mirrors)
+    const action: Action = {
+      ...rewriteFields(filters, route.Match.Path),
+      ...retryFields(route),
+      ...mirrorFields(mirrors, route.IsGrpc, upstreams),
+    }
+    return parts.map((part) => ({
+      fraction: fraction * part.fraction,
+      cluster: part.cluster,
+      routes: [{ ...common, route: { ...action, ...part.hashing, ...timeoutFields(route, part.timeoutMs, table) } }],
+    }))
+  }
+  if (route.Filters.Redirect || route.Backends.length === 0) return sharesFor(undefined, 1)
+  const total = route.Backends.reduce((sum, { Weight }) => sum + Weight, 0)
+  return route.Backends.flatMap((backend) => sharesFor(backend, backend.Weight / total))
+}
+
+/** One cluster of a backend, with the settings of the backend's splitter and resolver. */
+interface Part {
+  readonly fraction: number
+  readonly cluster: WeightedCluster
+  readonly hashing: Action
+  readonly timeoutMs: number
+}
+
+/** Returns no parts for an invalid target. */
+function partsOf(target: TableTarget, isGrpc: boolean, upstreams: Upstreams): readonly Part[] {
+  const upstream = upstreams.get(target.Upstream)
+  if (!upstream) return []
+  const nodes = upstream.Chain.Nodes ?? {}
+  const entry = backendEntryNode(upstream)
+  const splits = nodes[entry]?.Splits ?? [{ Weight: 100, NextNode: entry, Definition: null }]
+  const parts = splits.flatMap((split) => {
+    const [node, name] = [nodes[split?.NextNode ?? ''], upstream.ClusterOfNode[split?.NextNode ?? '']]
+    if (!split?.Weight || !node || name === undefined) return []
+    return {
+      fraction: split.Weight / 100,
+      cluster: { name, ...toEnvoyHeaderFields(split.Definition ?? undefined) },
+      hashing: hashPolicies(node.LoadBalancer),
+      timeoutMs: Number(node.Resolver?.RequestTimeout ?? 0) / NS_PER_MS,
+    }
+  })
+  if (!target.TLS) return parts
+  const cluster = { name: backendTlsClusterName(upstream, target.TLS, isGrpc) }
+  return parts.slice(0, 1).map(({ timeoutMs }) => ({ fraction: 1, cluster, hashing: {}, timeoutMs }))
+}
+
+const valueMatch = ({ Name, Type, Value }: GatewayValueMatch) => ({
+  name: Name,
+  string_match: Type === 'regex' ? { safe_regex: { regex: Value } } : { exact: Value },
+})
+
+function matchOf({ Path, Method, Headers, Query }: GatewayRouteMatch): Match {
+  const method = Method === '' ? [] : [{ Name: ':method', Type: 'exact', Value: Method }]
+  const headers = [...(Headers ?? []), ...method].map(valueMatch)
+  return {
+    ...pathMatch(Path),
+    ...(headers.length > 0 ? { headers } : {}),
+    ...(Query?.length ? { query_parameters: Query.map(valueMatch) } : {}),
+  }
+}
+
+function pathMatch({ Type, Value }: GatewayValueMatch): Match {
+  if (Type === 'exact') return { path: Value }
+  if (Type === 'regex') return { safe_regex: { regex: Value } }
+  return Value === '/' ? { prefix: '/' } : { path_separated_prefix: Value }
+}
+
+const DISABLED = -1
+
+/**
+ * Envoy's per-try timeout ends with the response headers. Without retries, the backend timeout is therefore applied as
+ * the timeout of the whole request, which also covers the response body.
+ */
+function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
+  const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = route
+  const limits = [request, Retry ? 0 : backend].filter((ms) => ms > 0)
+  if (limits.length > 0) return routeTimeout('timeout', Math.min(...limits))
+  const ms = request !== 0 || backend !== 0 ? DISABLED : resolverMs || (Untimed || IsGrpc ? DISABLED : 0)
+  // A stream without a timeout is expected to be quiet at times.
+  const isStream = ms < 0 && request === 0 && backend === 0
+  return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', isStream ? DISABLED : 0) }
+}
+
+function retryFields({ Retry, BackendTimeoutMs }: TableRoute): Action {
+  if (!Retry) return DEFAULT_RETRIES
+  const { Attempts, Codes, BackoffMs } = Retry
+  return {
+    retry_policy: {
+      ...RETRY_OTHER_HOST,
+      retry_on: `connect-failure,refused-stream,reset${Codes?.length ? ',retriable-status-codes' : ''}`,
+      ...(Attempts > 0 ? { num_retries: Attempts } : {}),
+      ...(Codes?.length ? { retriable_status_codes: Codes } : {}),
+      ...(BackendTimeoutMs > 0 ? { per_try_timeout: seconds(BackendTimeoutMs) } : {}),
+      // Envoy waits for a random time below the interval, so that the first wait is BackoffMs on average.
+      ...(BackoffMs > 0 ? { retry_back_off: { base_interval: seconds(2 * BackoffMs) } } : {}),
+    },
+  }
+}
+
+/** Envoy mirrors to a single cluster, so a service with a splitter gets the copies on its largest split. */
+function mirrorFields(mirrors: TableRoute['Filters']['Mirrors'], isGrpc: boolean, upstreams: Upstreams): Action {
+  const policies = mirrors.flatMap((mirror) => {
+    const cluster = partsOf(mirror, isGrpc, upstreams).toSorted((a, b) => b.fraction - a.fraction)[0]?.cluster.name
+    const default_value = { numerator: Math.round((mirror.Percent / 100) * MILLION), denominator: 'MILLION' } as const
+    const fraction = mirror.Percent < 100 ? { runtime_fraction: { default_value } } : {}
+    return cluster === undefined ? [] : [{ cluster, ...fraction, disable_shadow_host_suffix_append: true }]
+  })
+  return policies.length > 0 ? { request_mirror_policies: policies } : {}
+}
