@@ -7,7 +7,6 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
 import { namingOf } from '../definitions/naming.ts'
-import type { BackendService } from '../gateway-api/backends.ts'
 import { GATEWAY_GROUP, type Gateway } from '../gateway-api/objects.ts'
 import type { Route } from '../gateway-api/route-objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
@@ -71,14 +70,13 @@ function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNam
 }
 
 async function gatewayApiObjects(className: string, tools: ClusterTools): Promise<Partial<MigrationObjects>> {
-  const [gateways, httpRoutes, tcpRoutes, services] = await Promise.all([
+  const [gateways, httpRoutes, tcpRoutes] = await Promise.all([
     list<Gateway>(tools, `gateways.${GATEWAY_GROUP}`),
     list<Route>(tools, `httproutes.${GATEWAY_GROUP}`),
     // The TCPRoute CRD is optional.
     tools
       .get(['customresourcedefinition', `tcproutes.${GATEWAY_GROUP}`])
       .then((crd) => (crd === undefined ? [] : list<Route>(tools, `tcproutes.${GATEWAY_GROUP}`))),
-    list<BackendService>(tools, 'services'),
   ])
   const own = (kind: string, routes: readonly Route[]) =>
     routes
@@ -87,6 +85,5 @@ async function gatewayApiObjects(className: string, tools: ClusterTools): Promis
   return {
     gateways: gateways.filter(({ spec }) => spec.gatewayClassName === className),
     routes: [...own('HTTPRoute', httpRoutes), ...own('TCPRoute', tcpRoutes)],
-    services,
   }
 }

@@ -10,6 +10,7 @@ import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 import { reconcileApiGatewayAcl } from './acl-setup.ts'
 import { ApiGateways } from './api-gateways.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
+import { GatewayApiRecords } from './gateway-api-records.ts'
 import {
   deregisterObsoleteGateways,
   edgeGatewayInstances,
@@ -51,7 +52,18 @@ export class GatewayTasks {
     const access = acls.manage ? this.#reconcileAcl() : undefined
     const dependents = [access, this.#startEdgeGatewayTask(), this.#startCleanupTasks()]
     if (apiGateways.enabled) this.#startGatewayApiTasks(dependents)
-    else this.#apiGatewaysKnown.resolve()
+    else this.#removeGatewayApiRecords()
+  }
+
+  /** Sidecars would otherwise keep applying the routes of a release in which the Gateway API has been disabled. */
+  #removeGatewayApiRecords(): void {
+    this.#apiGatewaysKnown.resolve()
+    this.#tasks.start('Gateway API records', HOUR_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      const [records, client] = [new GatewayApiRecords(), this.#tasks.servers.as('local')]
+      await records.read(client)
+      await records.write(client, { gateways: [], routes: [] })
+    })
   }
 
   /**
@@ -183,8 +195,11 @@ export class GatewayTasks {
     this.#apiGateways = gateways
     this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
       await this.#podNamespacesKnown.promise
-      if (await gateways.read(this.#podNamespaces)) for (const task of dependents) task?.trigger()
-      entries.trigger()
+      const changed = await gateways.read(this.#podNamespaces)
+      if (changed.gateways) for (const task of dependents) task?.trigger()
+      if (changed.entries) entries.trigger()
+      if (gateways.needsMeshNames) names.trigger()
+      for (const task of [records, statuses]) task.trigger()
       this.#apiGatewaysKnown.resolve()
       try {
         await gateways.run()
@@ -192,6 +207,14 @@ export class GatewayTasks {
         await gateways.updateStatus()
       }
     })
+    const local = async () => {
+      await Promise.all([this.#apiGatewaysKnown.promise, this.#tasks.localAclReady.promise])
+      return this.#tasks.servers.as('local')
+    }
+    const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
+    const records = start('Gateway API records', async () => gateways.publish(await local()))
+    const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
+    const statuses = start('the status of routes', () => gateways.updateRouteStatus())
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
       await this.#apiGatewaysKnown.promise
       const { client, place } = await this.#tasks.entryWriter()

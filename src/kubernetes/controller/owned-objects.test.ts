@@ -60,6 +60,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await gateways.read()
     await gateways.run()
     await gateways.updateStatus()
+    await gateways.publish(client)
     await gateways.write(client, { datacenter: 'dc1', primaryDatacenter: 'dc1' })
   }
   const workloadsOf = (name: string) =>

@@ -158,7 +158,6 @@ test('migrationEdits() lists what changes its meaning with qualified names', () 
     routes: [
       { kind: 'HTTPRoute', route: { metadata, spec: { rules: [{ backendRefs: [{ name: 'api', port: 90 }] }] } } },
     ],
-    services: [{ metadata: { name: 'api', namespace: 'shop' }, spec: { ports: [{ port: 80 }, { port: 90 }] } }],
   }
   const edits = migrationEdits({ resources, podNamespaces, ...objects }, naming('prepare'))
   const expected = [
@@ -169,7 +168,6 @@ test('migrationEdits() lists what changes its meaning with qualified names', () 
     /^problem ServiceDefaults default\/api: service "api" is in namespace "shop"/,
     /^problem ProxyDefaults default\/global: .*--namespace mesh/,
     /^problem Gateway shop\/edge: /,
-    /^problem HTTPRoute shop\/edge: .*first port is 90/,
   ]
   assert.equal(edits.length, expected.length)
   for (const [at, { level, object, text }] of edits.entries())

@@ -4,7 +4,7 @@
  */
 import { foldCase, messageOf } from '#base'
 import { DEFAULT_NAMESPACE } from '#mesh'
-import { type BackendService, gatewayNamespaceProblem, otherPortProblem } from '../gateway-api/backends.ts'
+import { gatewayNamespaceProblem } from '../gateway-api/backends.ts'
 import type { Gateway } from '../gateway-api/objects.ts'
 import type { Route } from '../gateway-api/route-objects.ts'
 import {
@@ -24,10 +24,9 @@ export interface MigrationObjects {
   readonly resources: readonly CustomResource[]
   /** For each case-folded flat service name, the namespaces whose pods are registered under it. */
   readonly podNamespaces: ReadonlyMap<string, ReadonlySet<string>>
-  /** The Gateways of this release's class, the routes that are attached to them, and the routes' Services. */
+  /** The Gateways of this release's class, and the routes that are attached to them. */
   readonly gateways?: readonly Gateway[]
   readonly routes?: readonly { readonly kind: string; readonly route: Route }[]
-  readonly services?: readonly BackendService[]
 }
 
 export interface MigrationEdit {
@@ -47,7 +46,7 @@ const problem = (text: string): readonly Finding[] => [{ level: 'problem', text 
 const listed = (namespaces: readonly string[]) => namespaces.map((each) => `"${each}"`).join(' and ')
 
 export function migrationEdits(objects: MigrationObjects, naming: Naming): readonly MigrationEdit[] {
-  const { resources, gateways = [], routes = [], services = [] } = objects
+  const { resources, gateways = [], routes = [] } = objects
   const locate = locator(objects, naming)
   const about = (kind: string, object: Pick<Route, 'metadata'>, findings: readonly Finding[]) =>
     findings.map((finding) => ({ object: `${kind} ${namespaceOf(object)}/${object.metadata.name}`, ...finding }))
@@ -57,7 +56,7 @@ export function migrationEdits(objects: MigrationObjects, naming: Naming): reado
       const text = gatewayNamespaceProblem(namespaceOf(gateway), naming)
       return about('Gateway', gateway, text === undefined ? [] : problem(text))
     }),
-    ...routes.flatMap(({ kind, route }) => about(kind, route, routeFindings(route, services, locate))),
+    ...routes.flatMap(({ kind, route }) => about(kind, route, routeFindings(route, locate))),
   ]
 }
 
@@ -113,17 +112,11 @@ function referenceFindings(
   return [{ level: 'warning', text: `${text} no pod of that service was found: ${fix}` }]
 }
 
-function routeFindings(route: Route, services: readonly BackendService[], locate: Locate): readonly Finding[] {
+function routeFindings(route: Route, locate: Locate): readonly Finding[] {
   return (route.spec.rules ?? []).flatMap(({ backendRefs = [] }, rule) =>
-    backendRefs.flatMap(({ name, namespace = '', port }, at) => {
-      const place = namespace || namespaceOf(route)
-      const service = services.find(({ metadata }) => metadata.name === name && metadata.namespace === place)
-      const text = otherPortProblem(service, port)
+    backendRefs.flatMap(({ name, namespace = '' }, at) => {
       const field = `spec.rules[${rule}].backendRefs[${at}]`
-      return [
-        ...referenceFindings({ field, name, namespace }, place, locate),
-        ...(text === undefined ? [] : problem(text)),
-      ]
+      return referenceFindings({ field, name, namespace }, namespace || namespaceOf(route), locate)
     }),
   )
 }

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Naming } from '../definitions/naming.ts'
 import { backendResolver } from './backends.ts'
-import { planGateways } from './plan.ts'
 import type { ReferenceGrant } from './objects.ts'
+import { planGateways } from './plan.ts'
 import type { Backend } from './route-objects.ts'
 
 const namingIn = (mode: Naming['mode']): Naming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
@@ -27,16 +27,33 @@ const resolve = (backend: Backend, mode: Naming['mode'] = 'qualified', namespace
   )
 
 test('backends get qualified names at "switch", and need a ReferenceGrant in another namespace', () => {
-  assert.deepEqual(resolve({ name: 'api', port: 80 }, 'prepare'), { name: 'api' })
-  assert.deepEqual(resolve({ name: 'api', port: 80 }, 'switch'), { name: 'shop_api' })
-  assert.deepEqual(resolve({ name: 'api', namespace: 'data' }), { name: 'data_api' })
-  assert.throws(() => resolve({ name: 'api', namespace: 'bank' }), /no ReferenceGrant/)
-  assert.throws(() => resolve({ name: 'bank_api' }, 'qualified', 'default'), /contains "_"/)
+  assert.partialDeepStrictEqual(resolve({ name: 'api', port: 80 }, 'prepare').target, {
+    Service: 'api',
+    Record: 'shop/api/flat',
+  })
+  assert.partialDeepStrictEqual(resolve({ name: 'api', port: 80 }, 'switch').target, {
+    Service: 'shop_api',
+    Record: 'shop/api',
+  })
+  assert.partialDeepStrictEqual(resolve({ name: 'api', namespace: 'data' }).target, {
+    Service: 'data_api',
+    NotFound: true,
+  })
+  for (const [{ target, problem }, message] of [
+    [resolve({ name: 'api', namespace: 'bank' }), /no ReferenceGrant/],
+    [resolve({ name: 'bank_api' }, 'qualified', 'default'), /contains "_"/],
+    [resolve({ name: '*' }), /valid name/],
+  ] as const) {
+    assert.equal(target.Service, '')
+    assert.match(problem?.message ?? '', message)
+  }
 })
 
-test("a route to a Service's second port is not sent to its first", () => {
-  assert.throws(() => resolve({ name: 'api', port: 90 }), /create a Service whose first port is 90/)
-  assert.equal(resolve({ name: 'api', port: 90 }, 'switch').warning?.status, 'False')
+test("a route to a Service's second port calls that port, which a config entry cannot express", () => {
+  const { target, problem, fitsEntry } = resolve({ name: 'api', port: 90 })
+  assert.deepEqual([target.Port, target.PortName, problem, fitsEntry], [90, '90', undefined, false])
+  const wrong = resolve({ name: 'api', port: 91 })
+  assert.deepEqual([wrong.target.Service, wrong.target.Port, wrong.problem?.reason], ['shop_api', 0, 'BackendNotFound'])
 })
 
 test("a tenant's Gateway cannot take the identity of a service in the default namespace", () => {

@@ -6,28 +6,35 @@
  * datacenter. Access to such a service is restricted only by intentions.
  */
 import { foldCase } from '#base'
-import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
-import type { KubeObject } from '../api/kube-api.ts'
+import { GatewayTarget } from '#codec'
+import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { FLAT_NAMING, meshServiceName, type Naming } from '../definitions/naming.ts'
 import { type Condition, condition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
 import type { Backend, Route } from './route-objects.ts'
-import { RouteProblem } from './route-rules.ts'
 
-/** The Service fields needed to resolve a backend. */
+export const BACKEND_IMPORTS: Resource = {
+  ...{ group: 'multicluster.x-k8s.io', version: 'v1beta1' },
+  ...{ plural: 'serviceimports', kind: 'ServiceImport', namespaced: true },
+}
+
+export interface BackendPort {
+  readonly name?: string
+  readonly port: number
+  readonly targetPort?: number | string
+  readonly protocol?: string
+}
+
+/** The fields of a Service or ServiceImport that are needed to resolve a backend or a parent. */
 export interface BackendService extends KubeObject {
-  readonly spec?: {
-    readonly ports?: readonly {
-      readonly port: number
-      readonly targetPort?: number | string
-      readonly protocol?: string
-    }[]
-  }
+  readonly spec?: { readonly type?: string; readonly clusterIP?: string; readonly ports?: readonly BackendPort[] }
 }
 
 /** Drops all other fields of a Service, because the controller caches every Service of the cluster. */
 export function trimBackendService({ metadata, spec }: BackendService): BackendService {
   const { name, namespace = '', creationTimestamp = '' } = metadata
-  return { metadata: { name, namespace, creationTimestamp }, spec: { ports: spec?.ports ?? [] } }
+  const { type = '', clusterIP = '', ports = [] } = spec ?? {}
+  return { metadata: { name, namespace, creationTimestamp }, spec: { type, clusterIP, ports } }
 }
 
 export interface BackendObjects {
@@ -36,24 +43,43 @@ export interface BackendObjects {
   readonly naming?: Naming
   /** The Services of the namespaces that may join the mesh. */
   readonly services?: readonly BackendService[]
+  /** The ServiceImports of those namespaces; undefined unless Multi-Cluster Services are enabled. */
+  readonly imports?: readonly BackendService[] | undefined
   /** For each case-folded service name, the namespaces whose pods are registered under that name. */
   readonly podNamespaces?: ReadonlyMap<string, ReadonlySet<string>>
 }
 
 export interface ResolvedBackend {
-  readonly name: string
-  /**
-   * A status condition, set if the backendRef names a port that the Kubernetes Service does not have. The route is
-   * still served, because requests always go to the port that the pod registered.
-   */
-  readonly warning?: Condition
+  /** Its `Service` is empty if the backend must get no requests. */
+  readonly target: GatewayTarget
+  /** The route's `ResolvedRefs` condition, if the backend makes it false. */
+  readonly problem?: Condition
+  /** The Kubernetes Service, if it exists, and the port of it that receives the requests. */
+  readonly service?: BackendService
+  readonly port?: BackendPort | undefined
+  /** Whether a config entry, which can only name a service and calls its main port, can refer to the backend. */
+  readonly fitsEntry: boolean
 }
 
-/** @throws RouteProblem */
-export type BackendResolver = (kind: string, route: Route, backend: Backend) => ResolvedBackend
+/** @param grantless - other namespaces that the route may refer to without a ReferenceGrant */
+export type BackendResolver = (
+  kind: string,
+  route: Route,
+  backend: Backend,
+  grantless?: readonly string[],
+) => ResolvedBackend
 
-const unresolved = (reason: string, message: string) => new RouteProblem('ResolvedRefs', reason, message)
+const unresolved = (reason: string, message: string) => condition('ResolvedRefs', false, reason, message)
+const invalid = (reason: string, message: string): ResolvedBackend => ({
+  target: GatewayTarget.of({}),
+  problem: unresolved(reason, message),
+  fitsEntry: false,
+})
 const createdAt = ({ metadata }: KubeObject): string => metadata.creationTimestamp ?? ''
+const tcpPortsOf = ({ spec }: BackendService) =>
+  (spec?.ports ?? []).filter(({ protocol = 'TCP' }) => protocol === 'TCP')
+const portFields = (port: BackendPort | undefined) =>
+  port && { Port: port.port, PortName: port.name || String(port.port) }
 
 /**
  * Returns why a namespace cannot have a Gateway when names are qualified. A gateway's identity is its unqualified name,
@@ -64,28 +90,30 @@ export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }:
   return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway: create it in the release's namespace "${releaseNamespace}", and admit routes with allowedRoutes`
 }
 
-/** Returns a problem if a backendRef names a port other than the Service's first TCP port, which gateways call. */
-export function otherPortProblem(service: BackendService | undefined, port: number | undefined): string | undefined {
-  const ports = (service?.spec?.ports ?? []).filter(({ protocol = 'TCP' }) => protocol === 'TCP')
-  if (service === undefined || !ports.slice(1).some((each) => each.port === port)) return undefined
-  const { namespace, name } = service.metadata
-  return `a gateway calls only the first port of Service "${namespace}/${name}": create a Service whose first port is ${port}`
-}
-
 export function backendResolver(objects: BackendObjects): BackendResolver {
-  const { grants, services = [], podNamespaces, naming = FLAT_NAMING } = objects
+  const { grants, services = [], imports, podNamespaces, naming = FLAT_NAMING } = objects
   const isQualified = naming.mode === 'switch' || naming.mode === 'qualified'
   const byName = Map.groupBy(services, ({ metadata }) => metadata.name)
-  return (routeKind, route, backend) => {
+  const importsByName = imports && Map.groupBy(imports, ({ metadata }) => metadata.name)
+  return (routeKind, route, backend, grantless = []) => {
     const from = { kind: routeKind, namespace: route.metadata.namespace ?? '' }
     const { group = '', kind = 'Service', name, namespace = from.namespace, port } = backend
-    if (group !== '' || kind !== 'Service')
-      throw unresolved('InvalidKind', `a backend must be a Service, not a "${kind}"`)
-    if (!isReferenceGranted(grants, from, { kind, namespace, name })) {
-      throw unresolved('RefNotPermitted', `no ReferenceGrant permits the reference to Service "${namespace}/${name}"`)
+    const isImport = group === BACKEND_IMPORTS.group && kind === BACKEND_IMPORTS.kind
+    if (!isImport && (group !== '' || kind !== 'Service')) {
+      const given = group === '' ? kind : `${kind}.${group}`
+      return invalid('InvalidKind', `a backend must be a Service or a ServiceImport, not a "${given}"`)
     }
-    const sameName = byName.get(foldCase(name)) ?? []
-    const service = sameName.find(({ metadata }) => metadata.namespace === namespace)
+    const what = `${kind} "${namespace}/${name}"`
+    const isGranted = (place: string) =>
+      grantless.includes(place) || isReferenceGranted(grants, from, { group, kind, namespace: place, name })
+    if (!isGranted(namespace)) return invalid('RefNotPermitted', `no ReferenceGrant permits the reference to ${what}`)
+    const isMeant = ({ metadata }: BackendService) => metadata.namespace === namespace
+    if (isImport) {
+      return importsByName
+        ? importedBackend(importsByName.get(name)?.find(isMeant), port, what)
+        : invalid('InvalidKind', `${what} can be a backend only with connectInject.multiClusterServices.enabled`)
+    }
+    if (/[?*\p{Cc}\p{Cs}]/u.test(name)) return invalid('BackendNotFound', `${what} does not have a valid name`)
     // In `default`, such a name would reach a service of another namespace without that namespace's ReferenceGrant.
     if (
       naming.mode === 'qualified' &&
@@ -93,39 +121,61 @@ export function backendResolver(objects: BackendObjects): BackendResolver {
       from.namespace !== naming.releaseNamespace
     ) {
       const message = `only routes in namespace "${naming.releaseNamespace}" can have a backend whose name contains "${NAMESPACE_SEPARATOR}"`
-      throw unresolved('RefNotPermitted', message)
+      return invalid('RefNotPermitted', message)
     }
-    const meshName = isQualified ? meshServiceName(namespace, name, naming) : name
-    const otherPort = isQualified ? otherPortProblem(service, port) : undefined
-    if (otherPort !== undefined) {
-      if (naming.mode === 'qualified') throw unresolved('BackendNotFound', otherPort)
-      return { name: meshName, warning: condition('ResolvedRefs', false, 'BackendNotFound', otherPort) }
-    }
+    const sameName = byName.get(foldCase(name)) ?? []
+    const service = sameName.find(isMeant)
     const owners = isQualified
       ? []
       : [...(podNamespaces?.get(foldCase(name)) ?? ownersWithoutPods(sameName, route))].sort()
-    if (owners.length > 0 && !owners.includes(namespace)) {
+    const isElsewhere = owners.length > 0 && !owners.includes(namespace)
+    if (isElsewhere) {
       if (service === undefined) {
-        const message = `Service "${namespace}/${name}" not found; the service with that name is in namespace "${owners[0]}"`
-        throw unresolved('BackendNotFound', message)
+        const message = `${what} not found; the service with that name is in namespace "${owners[0]}"`
+        return invalid('BackendNotFound', message)
       }
-      const other = owners.find((owner) => !isReferenceGranted(grants, from, { kind, namespace: owner, name }))
+      const other = owners.find((owner) => !isGranted(owner))
       if (other !== undefined) {
         const message = `mesh service "${name}" is in namespace "${other}", which has no ReferenceGrant for the route`
-        throw unresolved('RefNotPermitted', message)
+        return invalid('RefNotPermitted', message)
       }
     }
-    const ports = service?.spec?.ports ?? []
-    if (
-      port === undefined ||
-      ports.length === 0 ||
-      ports.some((each) => each.port === port || each.targetPort === port)
-    ) {
-      return { name: meshName }
+    const Service = isQualified ? meshServiceName(namespace, name, naming) : name
+    if (service === undefined) {
+      const problem = unresolved('BackendNotFound', `${what} not found, and the mesh has no service "${Service}"`)
+      return { target: GatewayTarget.of({ Service, NotFound: true }), problem, fitsEntry: true }
     }
-    const message = `Service "${namespace}/${name}" has no port ${port}; requests go to the service port of its pods`
-    return { name: meshName, warning: condition('ResolvedRefs', false, 'BackendNotFound', message) }
+    // The record of a Service leads only to the pods that the Service selects.
+    const Record = isElsewhere ? '' : `${namespace}/${service.metadata.name}${isQualified ? '' : '/flat'}`
+    const ports = tcpPortsOf(service)
+    // Earlier releases accepted a target port, and served a route that named no port of the Service at all.
+    const found = ports.find((each) => each.port === port) ?? ports.find((each) => each.targetPort === port)
+    const isWrong = found === undefined && port !== undefined && ports.length > 0
+    return {
+      target: GatewayTarget.of({ Service, Record, ...(port !== undefined && portFields(found)) }),
+      ...{ service, port: found ?? ports[0] },
+      fitsEntry: naming.mode !== 'qualified' || found === undefined || found === ports[0],
+      ...(isWrong && {
+        problem: unresolved('BackendNotFound', `${what} has no port ${port}; requests go to its main port`),
+      }),
+    }
   }
+}
+
+function importedBackend(
+  imported: BackendService | undefined,
+  port: number | undefined,
+  what: string,
+): ResolvedBackend {
+  if (imported === undefined) return invalid('BackendNotFound', `${what} not found`)
+  const ports = tcpPortsOf(imported)
+  // The API server requires a port only for a Service.
+  const found = port === undefined && ports.length === 1 ? ports[0] : ports.find((each) => each.port === port)
+  if (found === undefined) {
+    return invalid('BackendNotFound', port === undefined ? `${what} needs a port` : `${what} has no TCP port ${port}`)
+  }
+  const Service = qualifiedName(imported.metadata.namespace ?? '', imported.metadata.name)
+  return { target: GatewayTarget.of({ Service, ClusterSet: true, ...portFields(found) }), fitsEntry: false }
 }
 
 /**

@@ -1,36 +1,52 @@
 /**
  * Allowlist of the route fields that the controller implements. No I/O.
  */
-import type { Route } from './route-objects.ts'
+import type { RouteKind } from './objects.ts'
+import type { Route, RouteRule } from './route-objects.ts'
 import { type Fields, fields, REFERENCE, type UnsupportedFields, unlisted } from './supported-fields.ts'
 
 const HEADER_CHANGES: Fields = { set: fields('name', 'value'), add: fields('name', 'value'), remove: true }
+const PATH_MODIFIER = fields('type', 'replacePrefixMatch', 'replaceFullPath')
 const FILTER: Fields = {
   type: true,
   requestHeaderModifier: HEADER_CHANGES,
   responseHeaderModifier: HEADER_CHANGES,
-  urlRewrite: { path: fields('type', 'replacePrefixMatch') },
+  urlRewrite: { hostname: true, path: PATH_MODIFIER },
+  requestRedirect: { ...fields('scheme', 'hostname', 'port', 'statusCode'), path: PATH_MODIFIER },
+  requestMirror: {
+    backendRef: { ...REFERENCE, port: true },
+    percent: true,
+    fraction: fields('numerator', 'denominator'),
+  },
+  cors: fields('allowOrigins', 'allowMethods', 'allowHeaders', 'exposeHeaders', 'allowCredentials', 'maxAge'),
+  extensionRef: true,
 }
 const BACKEND: Fields = { ...REFERENCE, ...fields('port', 'weight') }
 const VALUE_MATCH = fields('type', 'name', 'value')
-const ROUTE: Fields = { parentRefs: { ...REFERENCE, ...fields('sectionName', 'port') }, useDefaultGateways: true }
+const ROUTE: Fields = {
+  parentRefs: { ...REFERENCE, ...fields('sectionName', 'port') },
+  ...fields('useDefaultGateways', 'hostnames', 'rules'),
+}
+const REQUEST_RULE: Fields = {
+  name: true,
+  filters: FILTER,
+  backendRefs: { ...BACKEND, filters: FILTER },
+  sessionPersistence: 'ignored',
+}
 
-const ROUTES = {
+const RULES: Readonly<Record<RouteKind, Fields>> = {
   HTTPRoute: {
-    ...ROUTE,
-    hostnames: true,
-    rules: {
-      name: true,
-      matches: { path: fields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
-      filters: FILTER,
-      backendRefs: { ...BACKEND, filters: FILTER },
-      timeouts: fields('request'),
-      retry: { ...fields('attempts', 'codes'), backoff: 'ignored' },
-      sessionPersistence: 'ignored',
-    },
+    ...REQUEST_RULE,
+    matches: { path: fields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
+    timeouts: fields('request', 'backendRequest'),
+    retry: fields('attempts', 'codes', 'backoff'),
   },
-  TCPRoute: { ...ROUTE, rules: { name: true, backendRefs: BACKEND } },
-} as const satisfies Readonly<Record<string, Fields>>
+  GRPCRoute: { ...REQUEST_RULE, matches: { method: fields('type', 'service', 'method'), headers: VALUE_MATCH } },
+  TCPRoute: { name: true, backendRefs: BACKEND },
+}
 
-export const unsupportedRouteFields = (kind: keyof typeof ROUTES, { spec }: Route): UnsupportedFields =>
-  unlisted(spec, ROUTES[kind], 'spec')
+/** The unsupported fields of a route outside its rules. */
+export const unsupportedRouteFields = ({ spec }: Route): UnsupportedFields => unlisted(spec, ROUTE, 'spec')
+
+export const unsupportedRuleFields = (kind: RouteKind, rule: RouteRule, path: string): UnsupportedFields =>
+  unlisted(rule, RULES[kind], path)

@@ -3,19 +3,26 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import type { KubeObject } from '../api/kube-api.ts'
-import { type Condition, gatewayApiResource, type ObjectReference } from './objects.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { type Condition, gatewayApiResource, type ObjectReference, type RouteKind } from './objects.ts'
 
-export const HTTP_ROUTES = gatewayApiResource('httproutes', 'HTTPRoute')
-/** The CRD may not be installed: it is in the Gateway API's experimental channel. */
-export const TCP_ROUTES = gatewayApiResource('tcproutes', 'TCPRoute', 'v1alpha2')
+export const ROUTE_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute', 'TCPRoute']
+
+/** The API versions with the fields below, the preferred one first. */
+export const ROUTE_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> = {
+  HTTPRoute: ['v1'],
+  GRPCRoute: ['v1', 'v1alpha2'],
+  TCPRoute: ['v1', 'v1alpha2'],
+}
+
+export const routeResource = (kind: RouteKind): Resource => gatewayApiResource(`${kind.toLowerCase()}s`, kind)
 
 export interface ParentReference extends ObjectReference {
   readonly sectionName?: string
   readonly port?: number
 }
 
-interface HeaderChanges {
+export interface HeaderChanges {
   readonly set?: readonly { readonly name: string; readonly value: string }[]
   readonly add?: readonly { readonly name: string; readonly value: string }[]
   readonly remove?: readonly string[]
@@ -25,10 +32,34 @@ export interface RouteFilter {
   readonly type: string
   readonly requestHeaderModifier?: HeaderChanges
   readonly responseHeaderModifier?: HeaderChanges
-  readonly urlRewrite?: {
+  readonly urlRewrite?: { readonly hostname?: string; readonly path?: PathModifier }
+  readonly requestRedirect?: {
+    readonly scheme?: string
     readonly hostname?: string
-    readonly path?: { readonly type: string; readonly replacePrefixMatch?: string }
+    readonly port?: number
+    readonly path?: PathModifier
+    readonly statusCode?: number
   }
+  readonly requestMirror?: {
+    readonly backendRef: Backend
+    readonly percent?: number
+    readonly fraction?: { readonly numerator: number; readonly denominator?: number }
+  }
+  readonly cors?: {
+    readonly allowOrigins?: readonly string[]
+    readonly allowMethods?: readonly string[]
+    readonly allowHeaders?: readonly string[]
+    readonly exposeHeaders?: readonly string[]
+    readonly allowCredentials?: boolean
+    readonly maxAge?: number
+  }
+  readonly extensionRef?: ObjectReference
+}
+
+export interface PathModifier {
+  readonly type: string
+  readonly replacePrefixMatch?: string
+  readonly replaceFullPath?: string
 }
 
 export interface Backend extends ObjectReference {
@@ -37,7 +68,7 @@ export interface Backend extends ObjectReference {
   readonly filters?: readonly RouteFilter[]
 }
 
-interface ValueMatch {
+export interface ValueMatch {
   readonly type?: string
   readonly name: string
   readonly value: string
@@ -47,15 +78,23 @@ export interface RequestMatch {
   readonly path?: { readonly type?: string; readonly value?: string }
   readonly headers?: readonly ValueMatch[]
   readonly queryParams?: readonly ValueMatch[]
+  /** An HTTP method, or in a GRPCRoute a gRPC method. */
+  readonly method?: string | GrpcMethod
+}
+
+export interface GrpcMethod {
+  readonly type?: string
+  readonly service?: string
   readonly method?: string
 }
 
 export interface RouteRule {
+  readonly name?: string
   readonly matches?: readonly RequestMatch[]
   readonly filters?: readonly RouteFilter[]
   readonly backendRefs?: readonly Backend[]
   readonly timeouts?: { readonly request?: string; readonly backendRequest?: string }
-  readonly retry?: { readonly attempts?: number; readonly codes?: readonly number[] }
+  readonly retry?: { readonly attempts?: number; readonly codes?: readonly number[]; readonly backoff?: string }
 }
 
 export interface ParentStatus {
@@ -64,7 +103,7 @@ export interface ParentStatus {
   readonly conditions: readonly Condition[]
 }
 
-/** An HTTPRoute or a TCPRoute. */
+/** An HTTPRoute, a GRPCRoute or a TCPRoute. */
 export interface Route extends KubeObject {
   readonly spec: {
     readonly parentRefs?: readonly ParentReference[]

@@ -25,14 +25,25 @@ const route = (rules: readonly RouteRule[], more: Partial<Route['spec']> = {}, n
 })
 const TO_CART: RouteRule = { backendRefs: [{ name: 'cart', port: 80 }] }
 
-const planned = (objects: Partial<GatewayApiObjects & RouteObjects>) => {
+type Objects = Partial<GatewayApiObjects & RouteObjects & Record<'httpRoutes' | 'tcpRoutes', readonly Route[]>>
+
+const planned = (objects: Objects) => {
   const all = {
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])], httpRoutes: [], tcpRoutes: [] },
     ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined, ...objects },
   }
   const { gateways, parents, entries } = planGateways(all)
-  const made = planRoutes(parents, all)
-  return { gateways, routes: made.routes, entries: [...entries, ...made.entries] }
+  const made = planRoutes(parents, {
+    routes: { HTTPRoute: all.httpRoutes, TCPRoute: all.tcpRoutes },
+    isMeshService: () => true,
+    ...all,
+  })
+  return {
+    gateways,
+    routes: made.routes,
+    entries: [...entries, ...made.routes.flatMap(({ entry }) => entry ?? [])],
+    policies: made.policies,
+  }
 }
 const namesOf = ({ entries }: ReturnType<typeof planned>) =>
   entries.map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)
@@ -69,12 +80,6 @@ test("an HTTPRoute's path prefix matches whole path segments, also when it is re
   assert.deepEqual(rulesOf(), [['exact /shop,prefix /shop/', undefined]])
   // "/shop/cart" becomes "/cart", and not "//cart".
   assert.deepEqual(rulesOf([rewrite]), [['exact /shop,prefix /shop/', '/']])
-})
-
-test('a route with an unsupported filter is rejected entirely, with the reason in its status', () => {
-  const mirrored = planned({ httpRoutes: [route([TO_CART, { ...TO_CART, filters: [{ type: 'RequestMirror' }] }])] })
-  assert.deepEqual(namesOf(mirrored), ['api-gateway/api'])
-  assert.deepEqual(wrongWith(mirrored), ['Accepted UnsupportedValue: filter "RequestMirror" is not supported'])
 })
 
 test('a route binds only to listeners that allow its namespace, and needs a ReferenceGrant for other namespaces', () => {
@@ -174,7 +179,6 @@ test('a route that Envoy would reject, or with a field that is not implemented, 
 test('a route with an unsupported field that restricts nothing is served, and its status names the field', () => {
   const rules: readonly (readonly [object, RegExp])[] = [
     [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: ignored fields: spec.rules\[0].sessionPersistence$/],
-    [{ retry: { backoff: '1s' } }, /FieldsIgnored: .*retry.backoff$/],
     [{ backendRefs: [{ name: 'cart', port: 9000 }] }, /^ResolvedRefs BackendNotFound: .* has no port 9000/],
   ]
   for (const [rule, reason] of rules) {

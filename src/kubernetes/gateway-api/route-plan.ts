@@ -1,10 +1,11 @@
 /**
- * Translates Gateway API routes to config entries and status conditions. No I/O.
+ * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
-import { messageOf } from '#base'
-import type { ConfigEntry } from '#codec'
-import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
-import { assertEnvoyAccepts, type EntryContext, entry, rejectTaken } from './entries.ts'
+import { type ConfigEntry, GatewayTarget, type KubernetesRoute, type ServiceParent } from '#codec'
+import { GATEWAY_API_LIMITS } from '#mesh'
+import { BackendTlsPolicies, type PolicyObjects, type PolicyPlan } from './backend-tls.ts'
+import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
+import type { EntryContext } from './entries.ts'
 import {
   acceptedCondition,
   byAge,
@@ -15,18 +16,36 @@ import {
   type NamespaceLabelLookup,
   type RouteKind,
 } from './objects.ts'
-import { unsupportedRouteFields } from './route-fields.ts'
-import type { Backend, ParentReference, Route } from './route-objects.ts'
-import { listenersFor, type RouteParent } from './route-parents.ts'
-import { entryRules, RouteProblem, unsupportedFeatureProblem } from './route-rules.ts'
+import { routeEntry } from './route-entries.ts'
+import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './route-objects.ts'
+import { listenersFor, type ParentListener, type RouteParent } from './route-parents.ts'
+import { translateRoute } from './route-record.ts'
 
-export interface RouteObjects extends BackendObjects, EntryContext {
-  readonly httpRoutes: readonly Route[]
-  readonly tcpRoutes: readonly Route[]
-  readonly labelsOf: NamespaceLabelLookup
+/** The outcome of a parentRef that names a Service or a ServiceImport. */
+export interface ServiceAttachment {
+  /** For the record's `Services`. Not used if there is a `refusal`. */
+  readonly services: readonly ServiceParent[]
+  /** The route's `Accepted` condition, if the parent does not accept the route. */
+  readonly refusal?: Condition | undefined
+  /** A namespace whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
+  readonly grantless?: string | undefined
 }
 
-/** A route's parentRef to one of this controller's Gateways, with the route's conditions for that parent. */
+export interface RouteObjects extends BackendObjects, EntryContext, PolicyObjects {
+  readonly routes: Readonly<Partial<Record<RouteKind, readonly Route[]>>>
+  readonly labelsOf: NamespaceLabelLookup
+  /**
+   * Attaches a route to a parent outside the Gateway API's group. Returns undefined for a parent that is not this
+   * controller's. It is called for the oldest route first.
+   */
+  readonly attachToService?:
+    | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceAttachment | undefined)
+    | undefined
+  /** Whether the mesh has a service of this name; undefined while that is not known. By default it has none. */
+  readonly isMeshService?: (name: string) => boolean | undefined
+}
+
+/** One of a route's parentRefs that this controller is responsible for, with the route's conditions for that parent. */
 export interface ParentPlan {
   readonly parentRef: ParentReference
   readonly conditions: readonly Condition[]
@@ -36,96 +55,146 @@ export interface RoutePlan {
   readonly kind: RouteKind
   readonly route: Route
   readonly parents: readonly ParentPlan[]
+  /** Undefined unless a parent serves the route. */
+  readonly record?: KubernetesRoute | undefined
+  readonly entry?: ConfigEntry | undefined
+  /** Whether the conditions depend on a backend that the mesh has not been asked about yet. */
+  readonly isPending?: boolean
 }
 
-const resolved = (): Condition => condition('ResolvedRefs', true, 'ResolvedRefs')
-
-export function planRoutes(parents: readonly RouteParent[], objects: RouteObjects) {
-  const resolve = backendResolver(objects)
-  const made = [
-    ...objects.httpRoutes.toSorted(byAge).map((route) => planRoute('HTTPRoute', route, parents, resolve, objects)),
-    ...objects.tcpRoutes.toSorted(byAge).map((route) => planRoute('TCPRoute', route, parents, resolve, objects)),
-  ]
-  return { routes: made.map(({ plan }) => plan), entries: made.flatMap(({ entry }) => entry ?? []) }
+export interface RoutesPlan {
+  readonly routes: readonly RoutePlan[]
+  readonly policies: readonly PolicyPlan[]
 }
 
-interface PlannedRoute {
-  readonly plan: RoutePlan
-  /** The route's config entry; undefined if the route is not attached to any listener. */
-  readonly entry: ConfigEntry | undefined
+interface Attachment extends ServiceAttachment {
+  readonly parentRef: ParentReference
+  readonly parent?: RouteParent
+  readonly listeners: readonly ParentListener[]
 }
 
-function planRoute(
-  kind: RouteKind,
-  route: Route,
-  gateways: readonly RouteParent[],
-  resolve: BackendResolver,
-  objects: RouteObjects,
-): PlannedRoute {
-  const namespace = route.metadata.namespace ?? ''
-  const found = (route.spec.parentRefs ?? []).flatMap((parentRef) => {
-    const { group = GATEWAY_GROUP, kind: of = 'Gateway', name, namespace: named = namespace } = parentRef
-    if (group !== GATEWAY_GROUP) return []
-    const gateway = gateways.find((each) => each.kind === of && each.name === name && each.namespace === named)
-    return gateway ? [{ parentRef, gateway, ...listenersFor(kind, route, parentRef, gateway, objects.labelsOf) }] : []
-  })
-  const parents = found.filter(({ listeners }) => listeners.length > 0)
-  let problem: RouteProblem | undefined
-  let made: ConfigEntry | undefined
-  let warning: Condition | undefined
-  const serviceOf = (backend: Backend) => {
-    const service = resolve(kind, route, backend)
-    warning ??= service.warning
-    return service.name
+interface Context {
+  readonly objects: RouteObjects
+  readonly parents: ReadonlyMap<string, RouteParent>
+  readonly resolve: BackendResolver
+  readonly policies: BackendTlsPolicies
+  /** The number of records so far, by namespace. The empty key has the total. */
+  readonly counts: Map<string, number>
+}
+
+const MAX_LISTED_PROBLEMS = 8
+
+/** Plans all routes, and counts them in the listeners that they attach to. */
+export function planRoutes(parents: readonly RouteParent[], objects: RouteObjects): RoutesPlan {
+  for (const { listeners } of parents) for (const { plan } of listeners) plan.routes = 0
+  const context: Context = {
+    objects,
+    parents: new Map(parents.map((parent) => [`${parent.kind}/${parent.namespace}/${parent.name}`, parent])),
+    resolve: backendResolver(objects),
+    policies: new BackendTlsPolicies(objects, parents),
+    counts: new Map(),
   }
-  const { rejected, ignored } = unsupportedRouteFields(kind === 'TCPRoute' ? kind : 'HTTPRoute', route)
-  if (parents.length > 0) {
-    try {
-      const Parents = parents.flatMap(({ gateway, listeners }) =>
-        listeners
-          .filter(({ isInEntry }) => isInEntry)
-          .map(({ plan }) => ({ Kind: 'api-gateway', Name: gateway.service, SectionName: plan.listener.name })),
-      )
-      const valid = routeEntry(kind, route, Parents, serviceOf, objects)
-      if (rejected[0] !== undefined) throw unsupportedFeatureProblem(rejected[0])
-      if (Parents.length > 0) made = valid
-      for (const { listeners } of parents) for (const listener of listeners) listener.plan.routes++
-    } catch (error) {
-      problem =
-        error instanceof RouteProblem ? error : new RouteProblem('Accepted', 'UnsupportedValue', messageOf(error))
+  const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
+    .sort((a, b) => byAge(a.route, b.route))
+    .map(({ kind, route }) => planRoute(kind, route, context))
+  return { routes, policies: context.policies.plans() }
+}
+
+function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Context): readonly Attachment[] {
+  return (route.spec.parentRefs ?? []).flatMap((parentRef): readonly Attachment[] => {
+    const { group = GATEWAY_GROUP, kind: of = 'Gateway', name, namespace = route.metadata.namespace } = parentRef
+    if (group !== GATEWAY_GROUP) {
+      const attachment = objects.attachToService?.(kind, route, parentRef)
+      return attachment ? [{ ...attachment, parentRef, listeners: [] }] : []
     }
-  }
-  const conditionsOf = (rejection: Condition | undefined): readonly Condition[] => {
-    const wrong = problem && condition(problem.type, false, problem.reason, problem.message)
-    return [
-      rejection ?? (wrong?.type === 'Accepted' ? wrong : acceptedCondition()),
-      wrong?.type === 'ResolvedRefs' ? wrong : (warning ?? resolved()),
-      ...ignoredFieldsConditions(ignored),
-    ]
-  }
-  const parentPlans = found.map(({ parentRef, refusal: rejection }) => ({
-    parentRef,
-    conditions: conditionsOf(rejection),
-  }))
-  return { plan: { kind, route, parents: parentPlans }, entry: made }
+    const parent = parents.get(`${of}/${namespace}/${name}`)
+    if (parent === undefined) return []
+    return [{ parentRef, parent, services: [], ...listenersFor(kind, route, parentRef, parent, objects.labelsOf) }]
+  })
 }
 
-/** @throws RouteProblem, ENTRY_INVALID, ENTRY_TAKEN */
-function routeEntry(
-  kind: RouteKind,
-  route: Route,
-  Parents: readonly object[],
-  serviceOf: (backend: Backend) => string,
-  objects: RouteObjects,
-): ConfigEntry {
-  const Name = `${route.metadata.namespace ?? ''}.${route.metadata.name}`
-  const { rules = [], hostnames = [] } = route.spec
-  const backends = rules.flatMap(({ backendRefs = [] }) => backendRefs).filter(({ weight = 1 }) => weight > 0)
-  const fields =
-    kind === 'HTTPRoute'
-      ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
-      : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
-  const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
-  rejectTaken(made.Kind, Name, objects)
-  return assertEnvoyAccepts(route, made, objects)
+function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
+  const attachments = attachmentsOf(kind, route, context)
+  if (attachments.length === 0) return { kind, route, parents: [] }
+  const accepted = attachments.filter(({ refusal }) => refusal === undefined)
+  const references = referencesOf(kind, route, accepted, context)
+  const translated = translateRoute(kind, route, references)
+  const rejection = translated.rejection ?? (accepted.length > 0 ? takeRecord(route, context.counts) : undefined)
+  const parents = attachments.map(({ parentRef, refusal = rejection }) => ({
+    parentRef,
+    conditions: [
+      refusal ?? acceptedCondition(),
+      resolvedCondition(references.problems),
+      ...(refusal === undefined && translated.partial ? [translated.partial] : []),
+      ...ignoredFieldsConditions(translated.ignored),
+    ],
+  }))
+  const plan = { kind, route, parents, isPending: references.pending.length > 0 }
+  if (rejection !== undefined) return plan
+  // Several parentRefs can select the same listener.
+  const listeners = [
+    ...new Map(accepted.flatMap(({ parent, listeners }) => listeners.map((each) => [each, parent?.service ?? '']))),
+  ]
+  for (const [listener] of listeners) listener.plan.routes++
+  const Gateways = listeners.flatMap(([{ recordName }, Gateway]) =>
+    recordName === undefined ? [] : [{ Gateway, Listener: recordName }],
+  )
+  const Services = accepted.flatMap(({ services }) => services)
+  const entryParents = listeners.flatMap(([{ isInEntry, plan }, Name]) =>
+    isInEntry ? [{ Name, SectionName: plan.listener.name }] : [],
+  )
+  return {
+    ...plan,
+    record: Gateways.length + Services.length > 0 ? { ...translated.record, Gateways, Services } : undefined,
+    entry: translated.partial ? undefined : routeEntry(kind, route, entryParents, references.nameOf, context.objects),
+  }
+}
+
+/** Resolves the backends of one route, and collects their problems. */
+function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachment[], context: Context) {
+  const { isMeshService = () => false } = context.objects
+  const gateways = accepted.flatMap(({ parent }) => parent ?? [])
+  const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
+  const resolved = new Map<Backend, ResolvedBackend>()
+  const problems: Condition[] = []
+  const pending: string[] = []
+  return {
+    problems,
+    pending,
+    report: (problem: Condition) => void problems.push(problem),
+    targetOf(backend: Backend): GatewayTarget {
+      const found = context.resolve(kind, route, backend, grantless)
+      const { target, problem, service, port } = found
+      resolved.set(backend, found)
+      const isKnown = target.NotFound && isMeshService(target.Service)
+      if (isKnown === undefined) pending.push(target.Service)
+      if (problem !== undefined && !isKnown) problems.push(problem)
+      // A TCPRoute forwards the client's own bytes, which may already be TLS.
+      if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
+      const TLS = context.policies.use(service, port, gateways)
+      return TLS === 'invalid' ? GatewayTarget.of({}) : { ...target, TLS }
+    },
+    nameOf(backend: Backend): string | undefined {
+      const found = resolved.get(backend)
+      return found?.fitsEntry ? found.target.Service : undefined
+    },
+  }
+}
+
+function resolvedCondition(problems: readonly Condition[]): Condition {
+  if (problems[0] === undefined) return condition('ResolvedRefs', true, 'ResolvedRefs')
+  const messages = [...new Set(problems.map(({ message }) => message))]
+  return { ...problems[0], message: messages.slice(0, MAX_LISTED_PROBLEMS).join('; ') }
+}
+
+/** Counts a route against the servers' limits. Returns the route's `Accepted` condition if it exceeds one. */
+function takeRecord({ metadata: { namespace = '' } }: Route, counts: Map<string, number>): Condition | undefined {
+  const limits = [
+    { key: namespace, limit: GATEWAY_API_LIMITS.routesPerNamespace, place: `namespace "${namespace}"` },
+    { key: '', limit: GATEWAY_API_LIMITS.routes, place: 'the cluster' },
+  ]
+  const full = limits.find(({ key, limit }) => (counts.get(key) ?? 0) >= limit)
+  if (full) return condition('Accepted', false, 'LimitExceeded', `${full.place} has ${full.limit} older routes`)
+  for (const { key } of limits) counts.set(key, (counts.get(key) ?? 0) + 1)
+  return undefined
 }

@@ -1,143 +1,203 @@
 /**
- * Translates HTTPRoute rules to the rules of an `http-route` config entry. No I/O.
- *
- * A route that uses an unsupported feature is rejected as a whole, because applying only part of it could misroute
- * requests.
+ * Translates one rule of a route to the rule of a KubernetesRoute record. No I/O.
  */
-import type { Backend, RequestMatch, RouteFilter, RouteRule } from './route-objects.ts'
+import {
+  GatewayBackend,
+  GatewayFilters,
+  type GatewayHeaderFilter,
+  type GatewayPathChange,
+  GatewayRouteMatch,
+  GatewayRule,
+  type GatewayTarget,
+  type GatewayValueMatch,
+} from '#codec'
+import { type Condition, condition, type RouteKind } from './objects.ts'
+import type {
+  Backend,
+  GrpcMethod,
+  HeaderChanges,
+  PathModifier,
+  RouteFilter,
+  RouteRule,
+  ValueMatch,
+} from './route-objects.ts'
 
-/** The error thrown when a route uses an unsupported feature or a reference that is not permitted. */
-export class RouteProblem extends Error {
-  /** The type and reason of the condition that reports the problem. */
-  readonly type: 'Accepted' | 'ResolvedRefs'
+/** The error for a rule that cannot be served. */
+export class RuleProblem extends Error {
+  /** The reason of the condition that reports the problem. */
   readonly reason: string
 
-  constructor(type: RouteProblem['type'], reason: string, message: string) {
+  constructor(message: string, reason = 'UnsupportedValue') {
     super(message)
-    this.type = type
     this.reason = reason
   }
 }
 
-export const unsupportedFeatureProblem = (what: string): RouteProblem =>
-  new RouteProblem('Accepted', 'UnsupportedValue', `${what} is not supported`)
+const unsupported = (what: string) => new RuleProblem(`${what} is not supported`)
 
-/** A negative timeout disables the timeout; zero would select the default. */
-const NO_TIMEOUT = '-1s'
-const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
+export interface RuleReferences {
+  targetOf(backend: Backend): GatewayTarget
+  /** Receives a `ResolvedRefs` condition that is false. */
+  report(problem: Condition): void
+}
 
-/** @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it */
-export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Backend) => string): readonly object[] {
-  return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
-    const prefix = newPrefix(filters)
-    const Services = backendRefs
-      .filter(({ weight = 1 }) => weight > 0)
-      .map((backend) => ({
-        ...{ Name: serviceOf(backend), Weight: backend.weight ?? 1 },
-        ...filtersOf(backend.filters ?? []),
-      }))
-    const conditions = matches.flatMap((match) => conditionsOf(match, prefix))
-    // A rule in the config entry can have only one path rewrite, so group the matches by rewrite and emit one rule per
-    // group.
-    return [...Map.groupBy(conditions, ({ path }) => path)].map(([path, together]) => ({
-      ...filtersOf(filters, { timeouts, retry }, path),
-      Matches: together.map(({ match }) => match),
-      Services,
-    }))
+/** Keeps a GRPCRoute from taking the requests of an HTTPRoute with the same hostname. */
+const IS_GRPC: GatewayValueMatch = { Name: 'content-type', Type: 'regex', Value: 'application/grpc.*' }
+const PATH_TYPES = new Map(Object.entries({ Exact: 'exact', PathPrefix: 'prefix', RegularExpression: 'regex' }))
+const REDIRECT_CODES = [301, 302, 303, 307, 308]
+const UNIT_MS = new Map(Object.entries({ h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }))
+
+/** @throws RuleProblem */
+export function matchesOf(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {
+  if (kind === 'TCPRoute') return []
+  return (matches.length === 0 ? [{}] : matches).map(({ path = {}, method, headers = [], queryParams = [] }) => {
+    const Headers = firstOfEachHeader(headers).map(valueMatchOf)
+    if (kind === 'GRPCRoute') {
+      const hasType = Headers.some(({ Name }) => Name.toLowerCase() === IS_GRPC.Name)
+      const Path = grpcPathOf(typeof method === 'object' ? method : {})
+      return GatewayRouteMatch.of({ Path, Headers: hasType ? Headers : [...Headers, IS_GRPC] })
+    }
+    const { type = 'PathPrefix', value = '/' } = path
+    const Type = PATH_TYPES.get(type)
+    if (Type === undefined) throw unsupported(`path match type "${type}"`)
+    const Method = typeof method === 'string' ? method : ''
+    return { Path: { Name: '', Type, Value: value }, Method, Headers, Query: queryParams.map(valueMatchOf) }
   })
 }
 
-/**
- * A request match, and the `path` that replaces the matched path. If `path` is undefined, the path is not rewritten.
- */
-interface Conditions {
-  readonly match: object
-  readonly path: string | undefined
+/** The Gateway API ignores all but the first of several header names that differ only in case. */
+const firstOfEachHeader = <T extends { readonly name: string }>(all: readonly T[]): readonly T[] =>
+  all.filter(({ name }, at) => all.findIndex((other) => other.name.toLowerCase() === name.toLowerCase()) === at)
+
+function valueMatchOf({ type = 'Exact', name, value }: ValueMatch): GatewayValueMatch {
+  if (type !== 'Exact' && type !== 'RegularExpression') throw unsupported(`match type "${type}"`)
+  return { Name: name, Type: type === 'Exact' ? 'exact' : 'regex', Value: value }
 }
 
-function conditionsOf(
-  { path = {}, headers = [], queryParams = [], method = '' }: RequestMatch,
-  prefix: string | undefined,
-): readonly Conditions[] {
-  const rest = {
-    Method: method,
-    Headers: headers.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
-    Query: queryParams.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
-  }
-  return pathsOf(path, prefix).map(({ path: written, ...Path }) => ({ match: { ...rest, Path }, path: written }))
+/** The path of a gRPC request is `/<service>/<method>`. */
+function grpcPathOf({ type = 'Exact', service = '', method = '' }: GrpcMethod): GatewayValueMatch {
+  const path = (Type: string, Value: string) => ({ Name: '', Type, Value })
+  if (type === 'RegularExpression') return path('regex', `/${segmentPattern(service)}/${segmentPattern(method)}`)
+  if (type !== 'Exact') throw unsupported(`method match type "${type}"`)
+  if (method === '') return path('prefix', `/${service}`)
+  if (service !== '') return path('exact', `/${service}/${method}`)
+  return path('regex', `/[^/]+/${method.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}`)
 }
 
-function valueMatch(type = 'Exact'): string {
-  if (type === 'Exact') return 'exact'
-  if (type === 'RegularExpression') return 'regex'
-  throw unsupportedFeatureProblem(`match type "${type}"`)
+/** An anchor would never match in the middle of the path, and a pattern must match its whole segment anyway. */
+const segmentPattern = (pattern: string): string =>
+  pattern === '' ? '[^/]+' : `(?:${pattern.replace(/^\^|(?<!\\)\$$/g, '')})`
+
+/** @throws RuleProblem */
+export function ruleOf(
+  rule: RouteRule,
+  Matches: readonly GatewayRouteMatch[],
+  references: RuleReferences,
+): GatewayRule {
+  const { name: Name = '', filters = [], backendRefs = [], timeouts = {}, retry } = rule
+  const Backends = backendRefs.map((backend) => {
+    const Target = references.targetOf(backend)
+    const Filters = filtersOf(backend.filters ?? [], Matches, references)
+    return GatewayBackend.of({ Weight: backend.weight ?? 1, ...(Filters && { Target, Filters }) })
+  })
+  const Filters = filtersOf(filters, Matches, references)
+  if (Filters === undefined) return GatewayRule.of({ Name, Matches })
+  const { attempts = 1, codes = [], backoff = '0s' } = retry ?? {}
+  return GatewayRule.of({
+    ...{ Name, Matches, Filters, Backends },
+    RequestTimeoutMs: timeoutOf(timeouts.request),
+    BackendTimeoutMs: timeoutOf(timeouts.backendRequest),
+    Retry: retry && attempts > 0 ? { Attempts: attempts, Codes: codes, BackoffMs: millisecondsOf(backoff) } : null,
+  })
 }
 
-/** PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping". */
-function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch['path']>, prefix: string | undefined) {
-  if (type === 'PathPrefix') {
-    const parts = value.replace(/\/+$/, '')
-    const below = { Match: 'prefix', Value: `${parts}/`, path: prefix && `${prefix.replace(/\/+$/, '')}/` }
-    return parts === '' ? [below] : [{ Match: 'exact', Value: parts, path: prefix }, below]
-  }
-  if (prefix !== undefined) throw unsupportedFeatureProblem(`urlRewrite with path match type "${type}"`)
-  if (type === 'Exact') return [{ Match: 'exact', Value: value, path: undefined }]
-  if (type === 'RegularExpression') return [{ Match: 'regex', Value: value, path: undefined }]
-  throw unsupportedFeatureProblem(`path match type "${type}"`)
+/** In the Gateway API, zero disables a timeout. */
+const timeoutOf = (duration: string | undefined): number =>
+  duration === undefined ? 0 : millisecondsOf(duration) || -1
+
+function millisecondsOf(duration: string): number {
+  if (!/^(?:\d{1,5}(?:ms|[hms])){1,4}$/.test(duration)) throw unsupported(`duration "${duration}"`)
+  const parts = [...duration.matchAll(/(\d+)(ms|[hms])/g)]
+  return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNIT_MS.get(unit) ?? 0), 0)
 }
 
-/** Returns the replacement prefix of a URLRewrite filter, if any. */
-function newPrefix(filters: readonly RouteFilter[]): string | undefined {
-  const { hostname, path } = filters.find(({ type }) => type === 'URLRewrite')?.urlRewrite ?? {}
-  if (hostname !== undefined) throw unsupportedFeatureProblem('urlRewrite.hostname')
-  if (path === undefined) return undefined
-  if (path.type !== 'ReplacePrefixMatch') throw unsupportedFeatureProblem(`urlRewrite.path.type "${path.type}"`)
-  return path.replacePrefixMatch || '/'
-}
-
-interface RuleSettings {
-  readonly timeouts?: RouteRule['timeouts']
-  readonly retry?: RouteRule['retry']
-}
-
-/** @param path - the path rewrite, derived from newPrefix() */
+/** @returns undefined if a custom filter cannot be resolved: the Gateway API demands that its requests fail */
 function filtersOf(
   filters: readonly RouteFilter[],
-  { timeouts: { request, backendRequest } = {}, retry }: RuleSettings = {},
-  path?: string,
-): object {
-  const requests: object[] = []
-  const responses: object[] = []
-  for (const { type, requestHeaderModifier, responseHeaderModifier } of filters) {
-    if (type === 'RequestHeaderModifier') requests.push(headersOf(requestHeaderModifier))
-    else if (type === 'ResponseHeaderModifier') responses.push(headersOf(responseHeaderModifier))
-    else if (type !== 'URLRewrite' || path === undefined) throw unsupportedFeatureProblem(`filter "${type}"`)
+  matches: readonly GatewayRouteMatch[],
+  references: RuleReferences,
+): GatewayFilters | undefined {
+  const custom = filters.find(({ type }) => type === 'ExtensionRef')
+  if (custom !== undefined) {
+    const { kind = '', name = '' } = custom.extensionRef ?? {}
+    references.report(condition('ResolvedRefs', false, 'InvalidKind', `the filter ${kind} "${name}" is not supported`))
+    return undefined
   }
-  if (backendRequest !== undefined) throw unsupportedFeatureProblem('timeouts.backendRequest')
-  return {
-    Filters: {
-      Headers: requests,
-      ...(path === undefined ? {} : { URLRewrite: { Path: path } }),
-      ...(request === undefined
-        ? {}
-        : { TimeoutFilter: { RequestTimeout: ZERO_DURATION.test(request) ? NO_TIMEOUT : request } }),
-      ...(retry === undefined || retry.attempts === 0 ? {} : { RetryFilter: retryFilterOf(retry) }),
-    },
-    ResponseFilters: { Headers: responses },
+  const types = filters.map(({ type }) => type)
+  const twice = types.find((type, at) => type !== 'RequestMirror' && types.indexOf(type) !== at)
+  if (twice !== undefined) throw new RuleProblem(`filter "${twice}" is listed twice`, 'IncompatibleFilters')
+  if (types.includes('URLRewrite') && types.includes('RequestRedirect')) {
+    throw new RuleProblem('filters "URLRewrite" and "RequestRedirect" cannot be combined', 'IncompatibleFilters')
+  }
+  const made = { ...GatewayFilters.of({}) }
+  for (const filter of filters) Object.assign(made, filterFields(filter, made, matches, references))
+  return made
+}
+
+function filterFields(
+  filter: RouteFilter,
+  { Mirrors }: GatewayFilters,
+  matches: readonly GatewayRouteMatch[],
+  references: RuleReferences,
+): Partial<GatewayFilters> {
+  switch (filter.type) {
+    case 'RequestHeaderModifier':
+      return { RequestHeaders: headerFilterOf(filter.requestHeaderModifier) }
+    case 'ResponseHeaderModifier':
+      return { ResponseHeaders: headerFilterOf(filter.responseHeaderModifier) }
+    case 'URLRewrite': {
+      const { hostname = '', path } = filter.urlRewrite ?? {}
+      return { Rewrite: { Hostname: hostname, Path: pathChangeOf(path, matches) } }
+    }
+    case 'RequestRedirect': {
+      const { scheme = '', hostname = '', port = 0, path, statusCode = 302 } = filter.requestRedirect ?? {}
+      if (!['', 'http', 'https'].includes(scheme)) throw unsupported(`redirect scheme "${scheme}"`)
+      if (!REDIRECT_CODES.includes(statusCode)) throw unsupported(`redirect status ${statusCode}`)
+      const Path = pathChangeOf(path, matches)
+      return { Redirect: { Scheme: scheme, Hostname: hostname, Port: port, Path, StatusCode: statusCode } }
+    }
+    case 'RequestMirror': {
+      if (filter.requestMirror === undefined) throw unsupported('filter "RequestMirror" without requestMirror')
+      const { backendRef, percent = 100, fraction } = filter.requestMirror
+      const Percent = fraction ? (100 * fraction.numerator) / (fraction.denominator ?? 100) : percent
+      if (!(Percent >= 0 && Percent <= 100)) throw unsupported(`mirroring ${Percent}% of the requests`)
+      const Target = references.targetOf(backendRef)
+      return Target.Service === '' ? {} : { Mirrors: [...(Mirrors ?? []), { Target, Percent }] }
+    }
+    case 'CORS': {
+      const { allowOrigins = [], allowMethods = [], allowHeaders = [], exposeHeaders = [], ...rest } = filter.cors ?? {}
+      const CORS = {
+        ...{ AllowOrigins: allowOrigins, AllowMethods: allowMethods, AllowHeaders: allowHeaders },
+        ExposeHeaders: exposeHeaders,
+        AllowCredentials: rest.allowCredentials === true,
+        MaxAgeSeconds: rest.maxAge ?? 5,
+      }
+      return { CORS }
+    }
+    default:
+      throw unsupported(`filter "${filter.type}"`)
   }
 }
 
-const retryFilterOf = ({ attempts = 1, codes = [] }: NonNullable<RouteRule['retry']>) => ({
-  ...{ NumRetries: attempts, RetryOnStatusCodes: codes, RetryOnConnectFailure: true },
-})
-
-function headersOf({ set = [], add = [], remove = [] }: NonNullable<RouteFilter['requestHeaderModifier']> = {}) {
-  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, literal(value)]))
-  return { Set: pairs(set), Add: pairs(add), Remove: remove }
+function headerFilterOf({ set = [], add = [], remove = [] }: HeaderChanges = {}): GatewayHeaderFilter {
+  const headers = (all: typeof set) => firstOfEachHeader(all).map(({ name, value }) => ({ Name: name, Value: value }))
+  return { Set: headers(set), Add: headers(add), Remove: remove }
 }
 
-/**
- * Escapes `%`. Header values in config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the
- * gateway's environment variables.
- */
-const literal = (value: string): string => value.replaceAll('%', '%%')
+function pathChangeOf(path: PathModifier | undefined, matches: readonly GatewayRouteMatch[]): GatewayPathChange | null {
+  if (path === undefined) return null
+  if (path.type === 'ReplaceFullPath') return { Type: 'full', Value: path.replaceFullPath || '/' }
+  if (path.type !== 'ReplacePrefixMatch') throw unsupported(`path modifier "${path.type}"`)
+  if (matches.some(({ Path }) => Path.Type !== 'prefix')) throw unsupported('ReplacePrefixMatch without PathPrefix')
+  return { Type: 'prefix', Value: path.replacePrefixMatch || '/' }
+}

@@ -1,25 +1,78 @@
 /**
- * Computes the status of routes. No I/O.
+ * Merges this controller's conditions into the status of routes and policies, which other controllers share. No I/O.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { ParentStatus } from './route-objects.ts'
-import type { RoutePlan } from './route-plan.ts'
-import { CONTROLLER_NAME, withTransitionTimes } from './statuses.ts'
+import type { PolicyPlan } from './backend-tls.ts'
+import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
+import type { ParentReference } from './route-objects.ts'
+import type { ParentPlan, RoutePlan } from './route-plan.ts'
+import { CONTROLLER_NAME, type ConditionObservation, withTransitionTimes } from './statuses.ts'
 
-/** Returns a route's `status.parents`, preserving other controllers' entries; undefined if nothing has changed. */
-export function routeStatus({ route, parents }: RoutePlan, now: string): readonly ParentStatus[] | undefined {
-  const before = route.status?.parents ?? []
+/** The condition types that this controller sets and removes. */
+const OWN_TYPES: readonly string[] = ['Accepted', 'ResolvedRefs', 'PartiallyInvalid', FIELDS_SUPPORTED]
+/** The CRDs' limits. The API server rejects a status that exceeds one. */
+const MAX_PARENTS = 32
+const MAX_ANCESTORS = 16
+const MAX_MESSAGE_LENGTH = 32_768
+
+type Entry<K extends string> = { readonly controllerName: string; readonly conditions: readonly Condition[] } & {
+  readonly [key in K]: ParentReference
+}
+
+/** Returns the plan of a route with the reason, if any, for which the servers rejected its record. */
+export function withRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
+  if (reason === undefined) return plan
+  const changed = (each: Condition) => {
+    if (each.type === 'PartiallyInvalid') return []
+    const isAccepted = each.type === 'Accepted' && each.status === 'True'
+    return isAccepted ? condition('Accepted', false, 'UnsupportedValue', reason) : each
+  }
+  return { ...plan, parents: plan.parents.map((each) => ({ ...each, conditions: each.conditions.flatMap(changed) })) }
+}
+
+/** Returns a route's new status; undefined if nothing has changed. */
+export function routeStatus({ route, parents: planned }: Pick<RoutePlan, 'route' | 'parents'>, now: string) {
   const moment = { now, generation: route.metadata.generation ?? 0 }
-  const own = parents.map(({ parentRef, conditions }) => {
-    const old = before.find((each) => isOwn(each) && isDeepStrictEqual(each.parentRef, parentRef))
-    return {
-      parentRef,
+  const parents = merged('parentRef', route.status?.parents ?? [], planned, MAX_PARENTS, moment)
+  return parents && { parents }
+}
+
+/** Returns a policy's new status; undefined if nothing has changed. */
+export function policyStatus({ policy, ancestors: planned }: PolicyPlan, now: string) {
+  const moment = { now, generation: policy.metadata.generation ?? 0 }
+  const ancestors = merged('ancestorRef', policy.status?.ancestors ?? [], planned, MAX_ANCESTORS, moment)
+  return ancestors && { ancestors }
+}
+
+/** Entries keep their places, because two controllers that each move theirs to the end would never stop writing. */
+function merged<K extends string>(
+  key: K,
+  before: readonly Entry<K>[],
+  planned: readonly ParentPlan[],
+  limit: number,
+  moment: ConditionObservation,
+): readonly Entry<K>[] | undefined {
+  const left = new Set(planned)
+  const entryOf = ({ parentRef, conditions }: ParentPlan, old: readonly Condition[] = []) =>
+    ({
+      [key]: parentRef,
       controllerName: CONTROLLER_NAME,
-      conditions: withTransitionTimes(conditions, old?.conditions, moment),
-    }
+      conditions: mergedConditions(conditions, old, moment),
+    }) as Entry<K>
+  const kept = before.flatMap((entry) => {
+    if (entry.controllerName !== CONTROLLER_NAME) return [entry]
+    const plan = [...left].find(({ parentRef }) => isDeepStrictEqual(parentRef, entry[key]))
+    return plan !== undefined && left.delete(plan) ? [entryOf(plan, entry.conditions)] : []
   })
-  const all = [...before.filter((each) => !isOwn(each)), ...own]
+  const all = [...kept, ...[...left].map((plan) => entryOf(plan))].slice(0, limit)
   return isDeepStrictEqual(all, before) ? undefined : all
 }
 
-const isOwn = ({ controllerName }: ParentStatus): boolean => controllerName === CONTROLLER_NAME
+function mergedConditions(planned: readonly Condition[], old: readonly Condition[], moment: ConditionObservation) {
+  const short = planned.map((each) => ({ ...each, message: each.message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() }))
+  const own = withTransitionTimes(short, old, moment)
+  return [
+    ...old.flatMap((each) => (OWN_TYPES.includes(each.type) ? own.filter(({ type }) => type === each.type) : [each])),
+    ...own.filter(({ type }) => !old.some((each) => each.type === type)),
+  ]
+}

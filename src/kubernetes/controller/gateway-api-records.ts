@@ -1,0 +1,171 @@
+/**
+ * Syncs KubernetesGateway and KubernetesRoute records to the servers. The records are cached between resyncs.
+ */
+import { foldCase } from '#base'
+import { clientError, type HttpClient } from '#client'
+import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
+import { GATEWAY_API_LIMITS } from '#mesh'
+
+const RECORDS = {
+  path: '/v1/internal/gateway-api',
+  kind: struct('GatewayApiRecords', { Gateways: list(KubernetesGateway), Routes: list(KubernetesRoute) }),
+}
+/** Well below the servers' limit on a request body. */
+const MAX_BATCH_CHARACTERS = 256 * 1024
+/** The statuses with which the servers reject a record. Any other concerns the servers. */
+const REJECTED: readonly unknown[] = [400, 413]
+
+export interface WantedRecords {
+  readonly gateways: readonly KubernetesGateway[]
+  readonly routes: readonly KubernetesRoute[]
+}
+
+type Table = 'Gateways' | 'Routes'
+
+interface Change {
+  readonly table: Table
+  readonly key: string
+  /** Undefined for a deletion. */
+  readonly json?: unknown
+  readonly text: string
+}
+
+/** The same text for equal records, whether a list is empty or null. */
+const textOf = (json: unknown): string =>
+  JSON.stringify(json, (_, value) => (Array.isArray(value) && value.length === 0 ? null : value))
+
+/** The servers never return a PEM key. A key cannot change without its certificate, so comparing that is enough. */
+const gatewayText = (gateway: KubernetesGateway): string => {
+  const Certificates = (gateway.Certificates ?? []).map((each) => (each.AreFiles ? each : { ...each, PrivateKey: '' }))
+  return textOf(KubernetesGateway.toJson({ ...gateway, Certificates }))
+}
+
+const putsOf = ({ gateways, routes }: WantedRecords): readonly Change[] => [
+  // Routes come first, because a gateway stops using this controller's config entries as soon as it has a record.
+  ...routes.map((route): Change => {
+    const json = KubernetesRoute.toJson(route)
+    return { table: 'Routes', key: route.ID, json, text: textOf(json) }
+  }),
+  ...gateways.map((gateway): Change => {
+    const json = KubernetesGateway.toJson(gateway)
+    return { table: 'Gateways', key: foldCase(gateway.Service), json, text: gatewayText(gateway) }
+  }),
+]
+
+export class GatewayApiRecords {
+  /** The text of each stored record. Undefined until read, and while the servers run a release without records. */
+  #stored: Record<Table, Map<string, string>> | undefined
+  #isStale = true
+  #mayRetry = false
+  /** The records that the servers rejected, by table and key. They are not sent again before the next read(). */
+  readonly #rejected = new Map<string, { readonly text: string; readonly error: Error }>()
+
+  /** Whether the cache may be wrong, so that read() must precede write(). */
+  get isStale(): boolean {
+    return this.#isStale
+  }
+
+  hasGateway(service: string): boolean {
+    return this.#stored?.Gateways.has(foldCase(service)) === true
+  }
+
+  /** Whether the servers have exactly this record. */
+  isStored(gateway: KubernetesGateway): boolean {
+    return this.#stored?.Gateways.get(foldCase(gateway.Service)) === gatewayText(gateway)
+  }
+
+  /** Returns the servers' reason if they rejected this route. */
+  rejectionOf(route: KubernetesRoute): string | undefined {
+    const rejected = this.#rejected.get(`Routes/${route.ID}`)
+    return rejected && rejected.text === textOf(KubernetesRoute.toJson(route)) ? rejected.error.message : undefined
+  }
+
+  /** @throws the servers' errors */
+  async read(client: HttpClient): Promise<void> {
+    const response = await client.getAllowingNotFound(RECORDS.path)
+    const found = response.status === 404 ? undefined : client.decode(RECORDS, response)
+    const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
+    for (const { table, key, text } of putsOf({ gateways: found?.Gateways ?? [], routes: found?.Routes ?? [] })) {
+      stored[table].set(key, text)
+    }
+    this.#stored = found && stored
+    this.#isStale = found === undefined
+    this.#mayRetry = true
+  }
+
+  /**
+   * Writes the wanted records and deletes all others. A record that the servers reject does not stop the others.
+   *
+   * @throws the servers' errors, including the rejection of a gateway; see rejectionOf() for routes
+   */
+  async write(client: HttpClient, wanted: WantedRecords): Promise<void> {
+    const stored = this.#stored
+    if (stored === undefined) return
+    const puts = new Map(putsOf(wanted).map((put) => [idOf(put), put]))
+    for (const [id, { text }] of this.#rejected) if (puts.get(id)?.text !== text) this.#rejected.delete(id)
+    const changed = [...puts.values()].filter(
+      (put) => stored[put.table].get(put.key) !== put.text && (this.#mayRetry || !this.#rejected.has(idOf(put))),
+    )
+    const deletions = (['Gateways', 'Routes'] as const).flatMap((table) =>
+      [...stored[table].keys()].map((key) => ({ table, key, text: '' })).filter((each) => !puts.has(idOf(each))),
+    )
+    this.#mayRetry = false
+    // If a request fails, the servers may or may not have applied it.
+    this.#isStale = true
+    for (const batch of batchesOf([...changed, ...deletions])) await this.#applyAccepted(client, batch)
+    this.#isStale = false
+    for (const [id, { error }] of this.#rejected) if (id.startsWith('Gateways/')) throw error
+  }
+
+  /** Halves a rejected batch until the rejected records are alone. */
+  async #applyAccepted(client: HttpClient, batch: readonly Change[]): Promise<void> {
+    try {
+      await this.#apply(client, batch)
+      for (const change of batch) this.#rejected.delete(idOf(change))
+    } catch (error) {
+      if (!clientError.is(error, 'API_STATUS') || !REJECTED.includes(error.facts['statusCode'])) throw error
+      const half = Math.ceil(batch.length / 2)
+      if (batch.length > 1) {
+        for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#applyAccepted(client, part)
+        return
+      }
+      for (const { table, key, text, json } of batch) {
+        if (json === undefined) throw error
+        this.#rejected.set(`${table}/${key}`, { text, error })
+        // The earlier record of a route may have a backend that is no longer permitted.
+        if (table === 'Routes' && this.#stored?.Routes.has(key)) await this.#apply(client, [{ table, key, text: '' }])
+      }
+    }
+  }
+
+  async #apply(client: HttpClient, batch: readonly Change[]): Promise<void> {
+    const lists = Map.groupBy(batch, ({ table, json }) => (json === undefined ? 'Delete' : 'Put') + table)
+    const body = Object.fromEntries([...lists].map(([name, all]) => [name, all.map(({ json, key }) => json ?? key)]))
+    await client.expect('PUT', RECORDS.path, { body })
+    for (const { table, key, json, text } of batch) {
+      if (json === undefined) this.#stored?.[table].delete(key)
+      else this.#stored?.[table].set(key, text)
+    }
+  }
+}
+
+const idOf = ({ table, key }: Change): string => `${table}/${key}`
+
+function* batchesOf(changes: readonly Change[]): Iterable<readonly Change[]> {
+  let batch: Change[] = []
+  let characters = 0
+  for (const change of changes) {
+    const size = JSON.stringify(change.json ?? change.key).length
+    if (
+      batch.length === GATEWAY_API_LIMITS.operations ||
+      (batch.length > 0 && characters + size > MAX_BATCH_CHARACTERS)
+    ) {
+      yield batch
+      batch = []
+      characters = 0
+    }
+    batch.push(change)
+    characters += size
+  }
+  if (batch.length > 0) yield batch
+}

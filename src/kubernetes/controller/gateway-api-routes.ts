@@ -1,0 +1,137 @@
+/**
+ * Watches routes and the objects that they refer to, plans the routes, and updates the status of routes and policies.
+ */
+import type { HttpClient } from '#client'
+import type { Informer, InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
+import { namingOf } from '../definitions/naming.ts'
+import { kubernetesError } from '../errors.ts'
+import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../gateway-api/backend-tls.ts'
+import { BACKEND_IMPORTS, type BackendService, trimBackendService } from '../gateway-api/backends.ts'
+import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../gateway-api/objects.ts'
+import { ROUTE_VERSIONS, type Route, routeResource } from '../gateway-api/route-objects.ts'
+import type { RouteParent } from '../gateway-api/route-parents.ts'
+import { planRoutes, type RouteObjects, type RoutesPlan } from '../gateway-api/route-plan.ts'
+import { policyStatus, routeStatus } from '../gateway-api/route-status.ts'
+import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import { forEachConcurrently } from '../registration/concurrent-writes.ts'
+import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
+import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
+import { MeshServiceNames } from './mesh-service-names.ts'
+import { ReferencedObjects } from './referenced-objects.ts'
+import type { ControllerSettings } from './settings.ts'
+
+const CONFIG_MAPS: Resource = { group: '', version: 'v1', plural: 'configmaps', kind: 'ConfigMap', namespaced: true }
+const NO_LABELS = {}
+/** The object has been deleted or changed. Either way, its informer triggers another plan. */
+const OUTDATED: readonly unknown[] = [404, 409]
+
+/** The inputs that the plans of Gateways and routes have in common. */
+export type SharedObjects = Pick<RouteObjects, 'grants' | 'labelsOf' | 'foreignEntries'>
+
+export class GatewayApiRoutes {
+  readonly #settings: ControllerSettings
+  readonly #dependencies: InformerDependencies
+  readonly #onChange: () => void
+  readonly #routes: Readonly<Record<RouteKind, DiscoveredInformer<Route>>>
+  readonly #grants: DiscoveredInformer<ReferenceGrant>
+  readonly #policies: DiscoveredInformer<BackendTlsPolicy>
+  readonly #imports: DiscoveredInformer<BackendService> | undefined
+  readonly #namespaces: Informer<KubeObject>
+  readonly #services: Informer<BackendService>
+  readonly #configMaps: ReferencedObjects
+  readonly #meshNames = new MeshServiceNames()
+  /** The mesh services of the backends that have no Kubernetes Service. */
+  #unlisted: readonly string[] = []
+
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
+    const { onChange } = informers
+    this.#settings = settings
+    this.#dependencies = dependencies
+    this.#onChange = onChange
+    const routes = (kind: RouteKind) =>
+      informers.discover<Route>(routeResource(kind), { versions: ROUTE_VERSIONS[kind] })
+    this.#routes = { HTTPRoute: routes('HTTPRoute'), GRPCRoute: routes('GRPCRoute'), TCPRoute: routes('TCPRoute') }
+    this.#grants = informers.discover(REFERENCE_GRANTS, { versions: ['v1', 'v1beta1'] })
+    this.#policies = informers.discover(BACKEND_TLS_POLICIES, { versions: ['v1', 'v1alpha3'] })
+    this.#imports = settings.multiClusterServices.enabled
+      ? informers.discover(BACKEND_IMPORTS, { versions: ['v1beta1', 'v1alpha1'], trim: trimBackendService })
+      : undefined
+    this.#namespaces = informers.watch({ resource: NAMESPACES })
+    this.#services = informers.watch({ resource: SERVICES, trim: trimBackendService })
+    const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
+    this.#configMaps = new ReferencedObjects(
+      { resource: CONFIG_MAPS, keys: ['ca.crt'], namespace, onChange },
+      dependencies,
+    )
+  }
+
+  shared(): SharedObjects {
+    return {
+      grants: this.#grants.all,
+      labelsOf: (namespace) => this.#namespaces.get(namespace)?.metadata.labels ?? NO_LABELS,
+    }
+  }
+
+  /** All informers must have synced. */
+  async plan(
+    parents: readonly RouteParent[],
+    shared: SharedObjects,
+    podNamespaces: ServiceNamespaces,
+  ): Promise<RoutesPlan> {
+    for (;;) {
+      const unlisted = new Set<string>()
+      const isMeshService = (name: string) => {
+        unlisted.add(name)
+        return this.#meshNames.has(name)
+      }
+      const plan = planRoutes(parents, { ...shared, ...this.#objects(), podNamespaces, isMeshService })
+      this.#unlisted = [...unlisted]
+      if (await this.#configMaps.settle()) return plan
+    }
+  }
+
+  #objects() {
+    const { datacenter, injection } = this.#settings
+    const isAllowed = ({ metadata }: KubeObject) => isNamespaceAllowed(metadata.namespace ?? '', injection)
+    const { HTTPRoute, GRPCRoute, TCPRoute } = this.#routes
+    return {
+      datacenter,
+      naming: namingOf(this.#settings),
+      routes: { HTTPRoute: HTTPRoute.all, GRPCRoute: GRPCRoute.all, TCPRoute: TCPRoute.all },
+      services: this.#services.all.filter(isAllowed),
+      imports: this.#imports?.all.filter(isAllowed),
+      policies: this.#policies.all,
+      configMapOf: this.#configMaps.get,
+    } satisfies Partial<RouteObjects>
+  }
+
+  async readMeshNames(client: HttpClient): Promise<void> {
+    if (await this.#meshNames.read(client, this.#unlisted)) this.#onChange()
+  }
+
+  /** @throws the first error, after trying all objects */
+  async updateStatus({ routes, policies }: RoutesPlan): Promise<void> {
+    const { api, clock } = this.#dependencies
+    const now = kubeTime(clock.wallMs())
+    const updates = [
+      ...routes
+        .filter(({ isPending }) => !isPending)
+        .map((plan) => ({ informer: this.#routes[plan.kind], object: plan.route, status: routeStatus(plan, now) })),
+      ...policies.map((plan) => ({ informer: this.#policies, object: plan.policy, status: policyStatus(plan, now) })),
+    ].filter(({ status }) => status !== undefined)
+    const failures: unknown[] = []
+    await forEachConcurrently(updates, async ({ informer: { resource }, object, status }) => {
+      if (resource === undefined) return
+      // The write replaces the whole list, so the resource version protects what other controllers have added since.
+      const { name, namespace = '', resourceVersion = '' } = object.metadata
+      const update = { metadata: { name, namespace, resourceVersion }, status }
+      await api.apply(resource, update, 'status').catch((error: unknown) => {
+        if (!kubernetesError.is(error, 'KUBE_STATUS')) throw error
+        if (!OUTDATED.includes(error.facts['statusCode'])) failures.push(error)
+      })
+    })
+    if (failures.length > 0) throw failures[0]
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * Applies BackendTLSPolicies to the backends of routes, and computes the policies' conditions. No I/O.
+ *
+ * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
+ */
+import { X509Certificate } from 'node:crypto'
+import type { GatewayBackendTls } from '#codec'
+import type { KubeObject } from '../api/kube-api.ts'
+import type { DataLookup, DataObject } from '../controller/referenced-objects.ts'
+import type { BackendPort, BackendService } from './backends.ts'
+import {
+  acceptedCondition,
+  byAge,
+  type Condition,
+  condition,
+  GATEWAY_GROUP,
+  gatewayApiResource,
+  ignoredFieldsConditions,
+  type ObjectReference,
+} from './objects.ts'
+import type { ParentReference } from './route-objects.ts'
+import type { RouteParent } from './route-parents.ts'
+import { type Fields, fields, unlisted } from './supported-fields.ts'
+
+export const BACKEND_TLS_POLICIES = gatewayApiResource('backendtlspolicies', 'BackendTLSPolicy')
+
+export interface AncestorStatus {
+  readonly ancestorRef: ParentReference
+  readonly controllerName: string
+  readonly conditions: readonly Condition[]
+}
+
+export interface BackendTlsPolicy extends KubeObject {
+  readonly spec: {
+    readonly targetRefs?: readonly (ObjectReference & { readonly sectionName?: string })[]
+    readonly validation: {
+      readonly hostname: string
+      readonly caCertificateRefs?: readonly ObjectReference[]
+      readonly wellKnownCACertificates?: string
+      readonly subjectAltNames?: readonly { readonly type: string; readonly hostname?: string; readonly uri?: string }[]
+    }
+  }
+  readonly status?: { readonly ancestors?: readonly AncestorStatus[] }
+}
+
+export interface PolicyObjects {
+  readonly policies?: readonly BackendTlsPolicy[]
+  readonly configMapOf?: DataLookup
+}
+
+export interface PolicyPlan {
+  readonly policy: BackendTlsPolicy
+  /** The Gateways that have a route to a target of the policy. */
+  readonly ancestors: readonly { readonly parentRef: ParentReference; readonly conditions: readonly Condition[] }[]
+}
+
+const FIELDS: Fields = {
+  targetRefs: fields('group', 'kind', 'name', 'sectionName'),
+  validation: {
+    ...fields('hostname', 'wellKnownCACertificates'),
+    caCertificateRefs: fields('group', 'kind', 'name'),
+    subjectAltNames: fields('type', 'hostname', 'uri'),
+  },
+  options: 'ignored',
+}
+
+interface Validation {
+  /** Undefined if the policy is invalid. */
+  readonly tls: GatewayBackendTls | undefined
+  readonly accepted: Condition
+  readonly others: readonly Condition[]
+}
+
+interface PolicyState {
+  readonly policy: BackendTlsPolicy
+  /** Computed on first use, so that the controller does not watch the ConfigMaps of unused policies. */
+  validation?: Validation
+  /** For each Gateway, why the policy does not attach to a target, if it does not. */
+  readonly gateways: Map<RouteParent, Condition | undefined>
+}
+
+const refused = (reason: string, message: string) => condition('Accepted', false, reason, message)
+
+export class BackendTlsPolicies {
+  readonly #configMapOf: DataLookup
+  readonly #states: readonly PolicyState[]
+  /** By `namespace/name` of the Service, the oldest policy first. */
+  readonly #targets: ReadonlyMap<string, readonly { readonly state: PolicyState; readonly section: string }[]>
+  /** The accepted Gateways by their mesh service. */
+  readonly #gateways: ReadonlyMap<string, RouteParent>
+
+  constructor({ policies = [], configMapOf }: PolicyObjects, parents: readonly RouteParent[]) {
+    this.#configMapOf = configMapOf ?? ((namespace, name) => `ConfigMap "${namespace}/${name}" does not exist`)
+    this.#states = policies.toSorted(byAge).map((policy) => ({ policy, gateways: new Map() }))
+    const targets = this.#states.flatMap((state) =>
+      (state.policy.spec.targetRefs ?? [])
+        .filter(({ group = '', kind }) => group === '' && kind === 'Service')
+        .map(({ name, sectionName = '' }) => ({ state, name, section: sectionName })),
+    )
+    this.#targets = Map.groupBy(targets, ({ state, name }) => `${state.policy.metadata.namespace}/${name}`)
+    const gateways = parents.filter(({ kind, problem }) => kind === 'Gateway' && problem === undefined)
+    this.#gateways = new Map(gateways.map((gateway) => [gateway.service, gateway]))
+  }
+
+  /**
+   * Notes that gateways call a port of a Service, and returns the TLS settings for that port: null without a policy,
+   * and `invalid` if the calls must fail because its policy is invalid.
+   */
+  use(
+    service: BackendService,
+    port: BackendPort | undefined,
+    parents: readonly RouteParent[],
+  ): GatewayBackendTls | null | 'invalid' {
+    const key = `${service.metadata.namespace}/${service.metadata.name}`
+    const targets = this.#targets.get(key) ?? []
+    const winnerOf = (name: string | undefined) => targets.find(({ section }) => section === name)?.state
+    for (const { state, section } of targets) {
+      const winner = winnerOf(section)
+      const refusal =
+        section !== '' && !service.spec?.ports?.some(({ name }) => name === section)
+          ? refused('TargetNotFound', `Service "${key}" has no port named "${section}"`)
+          : winner === state
+            ? undefined
+            : refused(
+                'Conflicted',
+                `BackendTLSPolicy "${winner?.policy.metadata.name}" takes precedence for Service "${key}"`,
+              )
+      for (const gateway of parents.flatMap((parent) => this.#gateways.get(parent.service) ?? [])) {
+        state.gateways.set(gateway, state.gateways.get(gateway) ?? refusal)
+      }
+    }
+    const state = winnerOf(port?.name) ?? winnerOf('')
+    return state === undefined ? null : (this.#validationOf(state).tls ?? 'invalid')
+  }
+
+  /** Returns the conditions of all policies. Call it after the last use(). */
+  plans(): readonly PolicyPlan[] {
+    return this.#states.map((state) => ({
+      policy: state.policy,
+      ancestors: [...state.gateways].map(([{ namespace, name }, refusal]) => {
+        const { accepted, others } = this.#validationOf(state)
+        const parentRef = { group: GATEWAY_GROUP, kind: 'Gateway', namespace, name }
+        return { parentRef, conditions: [refusal ?? accepted, ...others] }
+      }),
+    }))
+  }
+
+  #validationOf(state: PolicyState): Validation {
+    state.validation ??= validate(state.policy, this.#configMapOf)
+    return state.validation
+  }
+}
+
+function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: DataLookup): Validation {
+  const { hostname, caCertificateRefs = [], wellKnownCACertificates = '', subjectAltNames = [] } = spec.validation
+  const { rejected, ignored } = unlisted(spec, FIELDS, 'spec')
+  const found = caCertificateRefs.map((ref) => certificatesOf(metadata.namespace ?? '', ref, configMapOf))
+  const bundles = found.filter((each) => typeof each === 'string')
+  const problem = found.find((each) => typeof each !== 'string')
+  const others = [problem ?? condition('ResolvedRefs', true, 'ResolvedRefs'), ...ignoredFieldsConditions(ignored)]
+  const invalid = (reason: string, message: string) => ({ tls: undefined, accepted: refused(reason, message), others })
+  if (rejected[0] !== undefined) return invalid('Invalid', `${rejected[0]} is not supported`)
+  if (problem !== undefined && bundles.length === 0) return invalid('NoValidCACertificate', problem.message)
+  if (bundles.length === 0 && wellKnownCACertificates !== 'System') {
+    return invalid('Invalid', `wellKnownCACertificates "${wellKnownCACertificates}" is not supported`)
+  }
+  const DNSNames = subjectAltNames.flatMap((each) => (each.type === 'Hostname' && each.hostname) || [])
+  const URIs = subjectAltNames.flatMap((each) => (each.type === 'URI' && each.uri) || [])
+  if (DNSNames.length + URIs.length < subjectAltNames.length) {
+    return invalid('Invalid', 'each of subjectAltNames must be a Hostname or a URI')
+  }
+  const tls = { Hostname: hostname, CACertificates: bundles.join(''), DNSNames, URIs }
+  return { tls, accepted: acceptedCondition(), others }
+}
+
+/** Returns the PEM certificates that a reference names, or the policy's `ResolvedRefs` condition. */
+function certificatesOf(
+  namespace: string,
+  { group = '', kind, name }: ObjectReference,
+  configMapOf: DataLookup,
+): string | Condition {
+  if (group !== '' || kind !== 'ConfigMap') {
+    return condition(
+      'ResolvedRefs',
+      false,
+      'InvalidKind',
+      `a CA certificate must be in a ConfigMap, not in a "${kind}"`,
+    )
+  }
+  const invalid = (message: string) => condition('ResolvedRefs', false, 'InvalidCACertificateRef', message)
+  const configMap = configMapOf(namespace, name)
+  if (typeof configMap === 'string') return invalid(configMap)
+  return bundleOf(configMap) || invalid(`ConfigMap "${namespace}/${name}" has no valid PEM certificate in ca.crt`)
+}
+
+const bundles = new WeakMap<DataObject, string>()
+
+function bundleOf(configMap: DataObject): string {
+  let bundle = bundles.get(configMap)
+  try {
+    const blocks = configMap.data?.['ca.crt']?.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
+    bundle ??= (blocks ?? []).map((block) => new X509Certificate(block).toString()).join('')
+  } catch {
+    bundle = ''
+  }
+  bundles.set(configMap, bundle)
+  return bundle
+}

@@ -1,0 +1,174 @@
+/**
+ * Translates routes to `http-route` and `tcp-route` config entries. No I/O.
+ *
+ * Servers of earlier releases and gateways of the same name in other datacenters read these entries instead of the
+ * records. A route gets no entry unless an entry can express all of it, because a part could misroute requests.
+ */
+import type { ConfigEntry } from '#codec'
+import { assertEnvoyAccepts, type EntryContext, entry, rejectTaken } from './entries.ts'
+import type { RouteKind } from './objects.ts'
+import type { Backend, RequestMatch, Route, RouteFilter, RouteRule } from './route-objects.ts'
+
+/** A listener of an `api-gateway` entry. */
+export interface EntryParent {
+  readonly Name: string
+  readonly SectionName: string
+}
+
+const inexpressible = (what: string): Error => new Error(`a config entry cannot express ${what}`)
+
+/**
+ * Returns a route's config entry, which is named `namespace.name` because route names repeat across namespaces.
+ *
+ * @param nameOf - returns a backend's mesh service, or undefined if an entry cannot refer to the backend
+ */
+export function routeEntry(
+  kind: RouteKind,
+  route: Route,
+  parents: readonly EntryParent[],
+  nameOf: (backend: Backend) => string | undefined,
+  context: EntryContext,
+): ConfigEntry | undefined {
+  if (kind === 'GRPCRoute' || parents.length === 0) return undefined
+  const Name = `${route.metadata.namespace ?? ''}.${route.metadata.name}`
+  const Parents = parents.map((parent) => ({ Kind: 'api-gateway', ...parent }))
+  const { rules = [], hostnames = [] } = route.spec
+  const backends = rules.flatMap(({ backendRefs = [] }) => backendRefs).filter(({ weight = 1 }) => weight > 0)
+  const serviceOf = (backend: Backend) => {
+    const name = nameOf(backend)
+    if (name === undefined) throw inexpressible(`backend "${backend.name}"`)
+    return name
+  }
+  try {
+    const fields =
+      kind === 'HTTPRoute'
+        ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
+        : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
+    const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, context)
+    rejectTaken(made.Kind, Name, context)
+    return assertEnvoyAccepts(route, made, context)
+  } catch {
+    // The route's record serves it, and its status reports any real fault.
+    return undefined
+  }
+}
+
+/** A negative timeout disables the timeout; zero would select the default. */
+const NO_TIMEOUT = '-1s'
+const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
+
+/** @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it */
+function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Backend) => string): readonly object[] {
+  return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
+    const prefix = newPrefix(filters)
+    const Services = backendRefs
+      .filter(({ weight = 1 }) => weight > 0)
+      .map((backend) => ({
+        ...{ Name: serviceOf(backend), Weight: backend.weight ?? 1 },
+        ...filtersOf(backend.filters ?? []),
+      }))
+    const conditions = matches.flatMap((match) => conditionsOf(match, prefix))
+    // A rule in the config entry can have only one path rewrite, so group the matches by rewrite and emit one rule per
+    // group.
+    return [...Map.groupBy(conditions, ({ path }) => path)].map(([path, together]) => ({
+      ...filtersOf(filters, { timeouts, retry }, path),
+      Matches: together.map(({ match }) => match),
+      Services,
+    }))
+  })
+}
+
+/**
+ * A request match, and the `path` that replaces the matched path. If `path` is undefined, the path is not rewritten.
+ */
+interface Conditions {
+  readonly match: object
+  readonly path: string | undefined
+}
+
+function conditionsOf(
+  { path = {}, headers = [], queryParams = [], method = '' }: RequestMatch,
+  prefix: string | undefined,
+): readonly Conditions[] {
+  const rest = {
+    Method: method,
+    Headers: headers.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
+    Query: queryParams.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
+  }
+  return pathsOf(path, prefix).map(({ path: written, ...Path }) => ({ match: { ...rest, Path }, path: written }))
+}
+
+function valueMatch(type = 'Exact'): string {
+  if (type === 'Exact') return 'exact'
+  if (type === 'RegularExpression') return 'regex'
+  throw inexpressible(`match type "${type}"`)
+}
+
+/** PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping". */
+function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch['path']>, prefix: string | undefined) {
+  if (type === 'PathPrefix') {
+    const parts = value.replace(/\/+$/, '')
+    const below = { Match: 'prefix', Value: `${parts}/`, path: prefix && `${prefix.replace(/\/+$/, '')}/` }
+    return parts === '' ? [below] : [{ Match: 'exact', Value: parts, path: prefix }, below]
+  }
+  if (prefix !== undefined) throw inexpressible(`urlRewrite with path match type "${type}"`)
+  if (type === 'Exact') return [{ Match: 'exact', Value: value, path: undefined }]
+  if (type === 'RegularExpression') return [{ Match: 'regex', Value: value, path: undefined }]
+  throw inexpressible(`path match type "${type}"`)
+}
+
+/** Returns the replacement prefix of a URLRewrite filter, if any. */
+function newPrefix(filters: readonly RouteFilter[]): string | undefined {
+  const { hostname, path } = filters.find(({ type }) => type === 'URLRewrite')?.urlRewrite ?? {}
+  if (hostname !== undefined) throw inexpressible('urlRewrite.hostname')
+  if (path === undefined) return undefined
+  if (path.type !== 'ReplacePrefixMatch') throw inexpressible(`urlRewrite.path.type "${path.type}"`)
+  return path.replacePrefixMatch || '/'
+}
+
+interface RuleSettings {
+  readonly timeouts?: RouteRule['timeouts']
+  readonly retry?: RouteRule['retry']
+}
+
+/** @param path - the path rewrite, derived from newPrefix() */
+function filtersOf(
+  filters: readonly RouteFilter[],
+  { timeouts: { request, backendRequest } = {}, retry }: RuleSettings = {},
+  path?: string,
+): object {
+  const requests: object[] = []
+  const responses: object[] = []
+  for (const { type, requestHeaderModifier, responseHeaderModifier } of filters) {
+    if (type === 'RequestHeaderModifier') requests.push(headersOf(requestHeaderModifier))
+    else if (type === 'ResponseHeaderModifier') responses.push(headersOf(responseHeaderModifier))
+    else if (type !== 'URLRewrite' || path === undefined) throw inexpressible(`filter "${type}"`)
+  }
+  if (backendRequest !== undefined) throw inexpressible('timeouts.backendRequest')
+  return {
+    Filters: {
+      Headers: requests,
+      ...(path === undefined ? {} : { URLRewrite: { Path: path } }),
+      ...(request === undefined
+        ? {}
+        : { TimeoutFilter: { RequestTimeout: ZERO_DURATION.test(request) ? NO_TIMEOUT : request } }),
+      ...(retry === undefined || retry.attempts === 0 ? {} : { RetryFilter: retryFilterOf(retry) }),
+    },
+    ResponseFilters: { Headers: responses },
+  }
+}
+
+const retryFilterOf = ({ attempts = 1, codes = [] }: NonNullable<RouteRule['retry']>) => ({
+  ...{ NumRetries: attempts, RetryOnStatusCodes: codes, RetryOnConnectFailure: true },
+})
+
+function headersOf({ set = [], add = [], remove = [] }: NonNullable<RouteFilter['requestHeaderModifier']> = {}) {
+  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, literal(value)]))
+  return { Set: pairs(set), Add: pairs(add), Remove: remove }
+}
+
+/**
+ * Escapes `%`. Header values in config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the
+ * gateway's environment variables.
+ */
+const literal = (value: string): string => value.replaceAll('%', '%%')

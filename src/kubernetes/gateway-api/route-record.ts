@@ -1,0 +1,92 @@
+/**
+ * Translates the rules of a route to a KubernetesRoute record, so that a fault affects only its own rule. No I/O.
+ */
+import { GatewayRule, KubernetesRoute } from '#codec'
+import { kubernetesRouteProblem } from '#mesh'
+import { type Condition, condition, type RouteKind } from './objects.ts'
+import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
+import type { Route, RouteRule } from './route-objects.ts'
+import { matchesOf, RuleProblem, type RuleReferences, ruleOf } from './route-rules.ts'
+
+export interface TranslatedRoute {
+  /** The record without its parents. */
+  readonly record: KubernetesRoute
+  /** The `Accepted` condition if nothing of the route can be served. */
+  readonly rejection: Condition | undefined
+  /** The `PartiallyInvalid` condition if only some rules can be served. */
+  readonly partial: Condition | undefined
+  /** The fields that are set but have no effect. */
+  readonly ignored: readonly string[]
+}
+
+/**
+ * The results of the last checks of each route. All routes are translated again on every change, and compiling regexes
+ * is expensive.
+ */
+const checks = new WeakMap<Route, ReadonlyMap<string, string | undefined>>()
+
+export function translateRoute(kind: RouteKind, route: Route, references: RuleReferences): TranslatedRoute {
+  const { name: Name, namespace: Namespace = '', creationTimestamp: CreatedAt = '' } = route.metadata
+  const { hostnames: Hostnames = [], rules = kind === 'HTTPRoute' ? [{}] : [] } = route.spec
+  const base = KubernetesRoute.of({ ID: `${kind}/${Namespace}/${Name}`, Kind: kind, Namespace, Name, CreatedAt })
+  const [before, results] = [checks.get(route), new Map<string, string | undefined>()]
+  checks.set(route, results)
+  const problemOf = (part: Partial<KubernetesRoute>) => {
+    const key = JSON.stringify(part)
+    const record = { ...base, ...part }
+    const problem = before?.has(key) ? before.get(key) : kubernetesRouteProblem(record)
+    results.set(key, problem)
+    return problem
+  }
+  const { rejected, ignored } = unsupportedRouteFields(route)
+  const translated = rules.map((rule, at) => {
+    const path = `spec.rules[${at}]`
+    const fields = unsupportedRuleFields(kind, rule, path)
+    ignored.push(...fields.ignored)
+    return { path, ...translateRule(kind, rule, path, fields.rejected, references, problemOf) }
+  })
+  const served = translated.flatMap(({ rule }) => rule ?? [])
+  // A connection has nothing to match, so the backends of all rules share the connections.
+  const Rules =
+    kind === 'TCPRoute' ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })] : served
+  const faults = translated.flatMap(({ path, problem }) => (problem ? [{ path, problem }] : []))
+  const whole = rejected[0] === undefined ? problemOf({ Hostnames, Rules }) : `${rejected[0]} is not supported`
+  const fatal = whole ? new RuleProblem(whole) : faults.length === rules.length ? faults[0]?.problem : undefined
+  const dropped = faults.map(({ path, problem }) => `${path}: ${problem.message}`).join('; ')
+  return {
+    record: { ...base, Hostnames, Rules },
+    rejection: fatal && condition('Accepted', false, fatal.reason, fatal.message),
+    partial: faults[0] && condition('PartiallyInvalid', true, faults[0].problem.reason, `Dropped Rule ${dropped}`),
+    ignored,
+  }
+}
+
+/**
+ * An invalid rule with valid matches stays, without backends. Its requests then fail instead of reaching a less specific
+ * rule, which may lack the filter that was meant to protect them.
+ */
+function translateRule(
+  kind: RouteKind,
+  source: RouteRule,
+  path: string,
+  rejected: readonly string[],
+  references: RuleReferences,
+  problemOf: (part: Partial<KubernetesRoute>) => string | undefined,
+): { readonly rule: GatewayRule | undefined; readonly problem?: RuleProblem } {
+  const check = (rule: GatewayRule, field: string | undefined) => {
+    const problem = field === undefined ? problemOf({ Rules: [rule] }) : `${field} is not supported`
+    // The record that was checked has only this rule, so the index would mislead.
+    if (problem !== undefined) throw new RuleProblem(problem.replace(/^Rules\[0\]\./, ''))
+    return rule
+  }
+  let failing: GatewayRule | undefined
+  try {
+    const Matches = matchesOf(kind, source)
+    const inMatches = rejected.find((field) => field.startsWith(`${path}.matches`))
+    failing = check(GatewayRule.of({ Name: source.name ?? '', Matches }), inMatches)
+    return { rule: check(ruleOf(source, Matches, references), rejected[0]) }
+  } catch (error) {
+    if (error instanceof RuleProblem) return { rule: failing, problem: error }
+    throw error
+  }
+}
