@@ -3,7 +3,8 @@
  *
  * Each input and what it depends on:
  * - defaults: proxy-defaults, service-defaults
- * - plan (listeners and upstream queries): the registration, the gateway's config entries, defaults, trust domain
+ * - plan (listeners and upstream queries): the registration, the gateway's config entries or Gateway API records,
+ *   the Kubernetes Services of its backends, defaults, trust domain
  * - upstreams: the queries; see upstream-watch.ts
  * - leaf certificate and roots: this server's certificates and the CA
  */
@@ -14,10 +15,14 @@ import {
   apiGatewayListeners,
   apiGatewayPlan,
   buildIngressConfig,
+  hasForeignGatewayEntry,
   type IngressConfig,
   type IngressPlan,
   ingressPlan,
+  isMissingBackend,
+  kubernetesGatewayPlan,
   resolveServiceConfig,
+  routeTargetResolver,
   type UpstreamContext,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
@@ -57,7 +62,8 @@ export class IngressWatch {
     const context = { datacenter, trustDomain, proxy, defaults, node }
     const plan = this.#plan.get([trustDomain, proxy, defaults, node], (tx) => planOf(tx, kind, context))
     this.#leafs.keepOnly([proxy.Service])
-    const [leaf, upstreams] = await Promise.all([this.#leafs.get(proxy.Service), this.#upstreams.build(plan.queries)])
+    const [leaf, built] = await Promise.all([this.#leafs.get(proxy.Service), this.#upstreams.build(plan.queries)])
+    const upstreams = built.filter((each) => !isMissingBackend(each))
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
@@ -78,7 +84,12 @@ function planOf(
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
-    return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entrySource(tx), name) })
+    const [entries, gateway] = [entrySource(tx), tx.kubernetesGateways.get(name)]
+    if (!gateway || hasForeignGatewayEntry(entries, name, context.datacenter)) {
+      return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entries, name) })
+    }
+    const [routes, resolve] = [tx.kubernetesRoutes.ofGateway(name), routeTargetResolver(context, tx)]
+    return kubernetesGatewayPlan({ ...context, gateway, routes, entries, resolve })
   }
   const links = gatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
   return ingressPlan({ ...context, entry: tx.configEntries.get(kind, name), links })

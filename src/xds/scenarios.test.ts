@@ -17,6 +17,7 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  * - Consul routes to failing prepared query results if many fail (panic threshold), unlike for services.
  * - Hanse sends exposed gRPC checks over HTTP/2 regardless of the application's protocol, and also accepts them from
  *   the sidecar's own address, the source of same-host calls.
+ * - Hanse's gateways serve a host whatever port the Host header has.
  * - Hanse rediscovers the gateways of other datacenters after they move.
  */
 function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
@@ -38,6 +39,9 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
     return resources.map((cluster) =>
       isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...REMOTE_GATEWAY_SETTINGS } : cluster,
     )
+  }
+  if (scenario.name === 'ingress-http' && kind === 'routes') {
+    return JSON.parse(JSON.stringify(resources).replace('"api.example.com:8080"', '$&,"api.example.com:*"'))
   }
   if (scenario.name === 'inbound-l7-permissions') return withoutEarlierAllow(resources)
   if (scenario.name === 'inbound-expose-checks') return withGrpcCheck(resources, kind)

@@ -13,7 +13,14 @@ import {
   KubernetesGateway,
   KubernetesRoute,
 } from '#codec'
-import { GATEWAY_API_LIMITS, gatewayApiKeyProblem, kubernetesGatewayProblem, kubernetesRouteProblem } from '#mesh'
+import {
+  GATEWAY_API_LIMITS,
+  gatewayApiKeyProblem,
+  kubernetesGatewayEnvoyProblem,
+  kubernetesGatewayProblem,
+  kubernetesRouteEnvoyProblem,
+  kubernetesRouteProblem,
+} from '#mesh'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 
@@ -79,6 +86,10 @@ function limitProblem(kind: 'gateways' | 'routes', before: Records, after: Recor
   return full && `namespace "${full.Namespace}" has reached the limit of ${perNamespace} ${kind}`
 }
 
+const gatewayProblem = (gateway: KubernetesGateway) =>
+  kubernetesGatewayProblem(gateway) ?? kubernetesGatewayEnvoyProblem(gateway)
+const routeProblem = (route: KubernetesRoute) => kubernetesRouteProblem(route) ?? kubernetesRouteEnvoyProblem(route)
+
 function validate({ PutGateways, PutRoutes, DeleteGateways, DeleteRoutes }: GatewayApiRequest): void {
   const { operations, requestBytes } = GATEWAY_API_LIMITS
   const count = [PutGateways, PutRoutes, DeleteGateways, DeleteRoutes].reduce((sum, all) => sum + (all?.length ?? 0), 0)
@@ -91,8 +102,8 @@ function validate({ PutGateways, PutRoutes, DeleteGateways, DeleteRoutes }: Gate
   if (bytes > requestBytes) throw invalid(`the records have ${bytes} bytes; the limit is ${requestBytes}`)
   validateList('DeleteGateways', DeleteGateways, foldCase, (service) => gatewayApiKeyProblem('Service', service))
   validateList('DeleteRoutes', DeleteRoutes, String, (id) => gatewayApiKeyProblem('ID', id))
-  validateList('PutGateways', PutGateways, ({ Service }) => foldCase(Service), kubernetesGatewayProblem)
-  validateList('PutRoutes', PutRoutes, ({ ID }) => ID, kubernetesRouteProblem)
+  validateList('PutGateways', PutGateways, ({ Service }) => foldCase(Service), gatewayProblem)
+  validateList('PutRoutes', PutRoutes, ({ ID }) => ID, routeProblem)
 }
 
 function validateList<T>(

@@ -18,7 +18,7 @@ import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 type Listener = NonNullable<ApiGateway['Listeners']>[number]
 
 /** A listener with the routes and certificates that are bound to it. */
-interface BoundListener {
+export interface BoundListener {
   readonly listener: Listener
   readonly http: readonly HttpRoute[]
   readonly tcp: readonly TcpRoute[]
@@ -28,7 +28,11 @@ interface BoundListener {
 /** Reads an API gateway's listeners and their bindings from the config entries. */
 export function apiGatewayListeners(source: EntrySource, name: string): readonly BoundListener[] {
   const entry = source.get('api-gateway', name)
-  if (!entry) return []
+  return entry ? boundListeners(source, entry) : []
+}
+
+/** Binds routes and certificates to the listeners of an entry, which need not be stored. */
+export function boundListeners(source: EntrySource, entry: ApiGateway): readonly BoundListener[] {
   const bound = bindApiGateway(source, entry)
   return (entry.Listeners ?? []).map((listener, index) => {
     const { Routes, Certificates } = bound.Listeners?.[index] ?? { Routes: null, Certificates: null }

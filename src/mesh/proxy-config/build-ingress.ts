@@ -18,6 +18,7 @@ import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 export interface IngressPlan {
   readonly listeners: readonly IngressListenerConfig[]
   readonly certificates: readonly IngressCertificate[]
+  readonly clientCertificate?: string
   readonly queries: readonly UpstreamQuery[]
   /** Derives additional upstreams from the upstreams that were built for `queries`. */
   readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
@@ -29,7 +30,7 @@ export interface IngressConfigInputs extends UpstreamContext {
   readonly kind: IngressConfig['Kind']
   readonly node: Node
   readonly plan: IngressPlan
-  /** The upstreams built for the plan's queries, in the same order. */
+  /** The upstreams built for the plan's queries, except for missing backends. */
   readonly upstreams: readonly BuiltUpstream[]
   readonly leaf: ProxyLeaf
   readonly roots: readonly string[]
@@ -60,6 +61,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
     Listeners: plan.listeners,
     Certificates: plan.certificates,
+    ...(plan.clientCertificate ? { ClientCertificate: plan.clientCertificate } : {}),
     Upstreams: [...own, ...(plan.compose?.(own) ?? [])],
     Clusters: [...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)),
   })

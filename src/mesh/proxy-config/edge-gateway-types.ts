@@ -5,6 +5,7 @@
  * These values include private keys and must be treated as secrets.
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
+import type { TableRoute } from '../gateway-api/route-table.ts'
 import type { InboundHttp } from './inbound-http.ts'
 import type {
   GatewayBind,
@@ -61,6 +62,14 @@ export interface IngressListenerConfig {
   readonly TLS: IngressTls
   /** Virtual hosts. An L4 listener has a single virtual host for all connections. */
   readonly Hosts: readonly IngressHost[]
+  /** The hostnames that have TLS settings and hosts of their own. A client whose SNI selects none gets the above. */
+  readonly Servers?: readonly IngressServer[]
+}
+
+/** One of several HTTPS listeners of a Gateway that share a port. Without a certificate, it closes its connections. */
+export interface IngressServer extends Pick<IngressListenerConfig, 'TLS' | 'Hosts'> {
+  /** It may start with `*.`, and `*` matches any SNI. The most specific hostname wins. */
+  readonly Hostname: string
 }
 
 /** TLS settings for external clients. */
@@ -68,6 +77,11 @@ export interface IngressTls extends MeshTlsParams {
   readonly Enabled: boolean
   /** Names of the gateway's certificates. If empty, the leaf certificate is served. */
   readonly Certificates: readonly string[]
+  /** PEM. If set, clients must present a certificate from one of these CAs, unless `AllowsInsecureClients`. */
+  readonly ClientCAs?: string
+  readonly AllowsInsecureClients?: boolean
+  /** Whether ALPN offers HTTP/2 even if the listener's protocol is `http`. */
+  readonly OffersHttp2?: boolean
 }
 
 /** A certificate for external clients: inline PEM, or paths of files on the gateway's host. */
@@ -87,7 +101,14 @@ export interface IngressHost {
   readonly Upstream: string
   readonly RequestHeaders: HeaderModifiers | null
   readonly ResponseHeaders: HeaderModifiers | null
+  /** The routes of a gateway with a KubernetesGateway record, in match order. They replace `Upstream`. */
+  readonly Routes?: readonly HostRoute[]
+  /** Whether the domains belong to another listener on the port, so that their requests get status 421. */
+  readonly IsMisdirected?: boolean
 }
+
+/** A route from a record, or the upstream that was built from one match of an `http-route` entry. */
+export type HostRoute = TableRoute | (Pick<TableRoute, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
 
 /** The complete configuration of one terminating gateway. */
 export interface TerminatingGatewayConfig {

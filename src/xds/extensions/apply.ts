@@ -4,6 +4,7 @@
  * A required extension that cannot be applied fails closed: the listeners that the extension targets are removed,
  * because those listeners may rely on the extension for protection. An optional extension that fails changes nothing.
  */
+
 import { messageOf } from '#base'
 import {
   exposedPathsAndChecks,
@@ -15,6 +16,7 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { hasCustomListener, type InboundGroup, inboundGroups, portClusterName } from '../resources/inbound-groups.ts'
+import { ingressRouteConfigNames } from '../resources/ingress-routes.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
 import { configuredPodListeners, podListenerCluster } from '../resources/pod-listeners.ts'
@@ -84,7 +86,7 @@ export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: 
   upstreams: Upstreams,
   clusters: Clusters,
   listeners: new Set(Listeners.map(({ Name }) => Name)),
-  inbound: new Set(Listeners.map(({ Port }) => String(Port))),
+  inbound: new Set(Listeners.flatMap(ingressRouteConfigNames)),
   protocol: Listeners.find(({ Protocol }) => isL7Protocol(Protocol))?.Protocol ?? 'tcp',
   supportsLambda: false,
 })

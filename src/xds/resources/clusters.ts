@@ -22,8 +22,27 @@ const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly Res
   ...upstreams.flatMap(({ Routing }) => Routing?.Upstreams ?? []),
 ]
 
-/** Returns the deduplicated clusters of all upstreams. */
-export function upstreamClusters(proxyConfig: Caller): Cluster[] {
+/**
+ * Returns the deduplicated clusters of all upstreams.
+ *
+ * @param routes - the Gateway API routes that refer to the upstreams
+ */
+export function upstreamClusters(
+  proxyConfig: Caller,
+  routes = proxyConfig.Upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
+): Cluster[] {
+  const clusters = chainClusters(proxyConfig)
+  const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
+  if (retried.size === 0) return clusters
+  const upstreams = withRouteBackends(proxyConfig.Upstreams).filter(({ ID }) => retried.has(ID))
+  const names = new Set(upstreams.flatMap(({ ClusterOfNode }) => Object.values(ClusterOfNode)))
+  return clusters.map((cluster) => {
+    const thresholds = [{ ...cluster.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
+    return names.has(cluster.name ?? '') ? { ...cluster, circuit_breakers: { thresholds } } : cluster
+  })
+}
+
+function chainClusters(proxyConfig: Caller): Cluster[] {
   const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
   return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
     Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {

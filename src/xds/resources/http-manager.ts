@@ -76,7 +76,7 @@ export function tcpDestination(splits: readonly WeightedCluster[]): TcpDestinati
   if (splits.length === 1) return { cluster: splits[0]!.Cluster }
   return {
     weighted_clusters: {
-      clusters: splits.map(({ Weight, Cluster }) => ({ name: Cluster, weight: Math.round(Weight * 100) })),
+      clusters: splits.map(({ Weight, Cluster }) => ({ name: Cluster, weight: Math.round(Weight * 100) || 1 })),
     },
   }
 }

@@ -59,11 +59,11 @@ export function chainSelection(
   const uninspected = isAllPermissive ? { not_match: portRange(Public.Port) } : anyPortOf(opened)
   const rules = sniRules(proxyConfig, ports).map(({ pattern, port }) => ({
     pattern,
-    on_match: select(port ? chainName(port) : CLOSED),
+    on_match: selectChain(port ? chainName(port) : CLOSED),
   }))
   const matchers = [
-    ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: select(name) })),
-    ...(isAllPermissive ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: select(CLOSED) }] : []),
+    ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: selectChain(name) })),
+    ...(isAllPermissive ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: selectChain(CLOSED) }] : []),
     ...rules.flatMap(({ pattern, on_match }) =>
       pattern === ANY_SNI ? [] : [{ predicate: hasSni(pattern), on_match }],
     ),
@@ -85,7 +85,8 @@ function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
   return rules.length > 1 ? { or_match: { rules } } : rules[0]
 }
 
-const select = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
+/** The action of a `filter_chain_matcher` that selects a filter chain by its name. */
+export const selectChain = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
   action: { name: value, typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value } },
 })
 
@@ -99,7 +100,8 @@ const hasPort = (port: number): Predicate => ({
   },
 })
 
-const hasSni = (pattern: string): Predicate => ({
+/** Matches a connection whose whole SNI matches a regex, in any case. */
+export const hasSni = (pattern: string): Predicate => ({
   single_predicate: {
     input: {
       name: 'sni',

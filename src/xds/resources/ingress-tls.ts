@@ -1,12 +1,13 @@
 /**
- * TLS termination on ingress and API gateways. External clients do not have to present a client certificate.
+ * TLS termination on ingress and API gateways, and the selection of a filter chain by SNI.
  */
-import { dirname } from 'node:path'
-import { type IngressConfig, type IngressListenerConfig, isL7Protocol } from '#mesh'
+import { basename, dirname } from 'node:path'
+import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
 import { typed } from '../messages.ts'
-import type { Secret, TransportSocket } from './kinds.ts'
+import { hasSni, selectChain } from './inbound-selection.ts'
+import type { FilterChain, Listener, Secret, TransportSocket } from './kinds.ts'
 import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from './tls.ts'
-import { ADS, speaksHttp2 } from './values.ts'
+import { ADS, speaksHttp2, TLS_INSPECTOR } from './values.ts'
 
 /** The name of the SDS secret with one of the gateway's certificates. */
 export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
@@ -22,15 +23,31 @@ export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
       ? {
           certificate_chain: { filename: Certificate },
           private_key: { filename: PrivateKey },
-          watched_directory: { path: dirname(Certificate) },
+          watched_directory: { path: watchedDirectory(Certificate) },
         }
       : { certificate_chain: { inline_string: Certificate }, private_key: { inline_string: PrivateKey } },
   }))
 
+/**
+ * The kubelet updates a volume by renaming a link to `..data`, which is when Envoy reads the files. The links to new
+ * files appear only afterwards, so a path through `..data` is the one that is always complete.
+ */
+function watchedDirectory(file: string): string {
+  const directory = dirname(file)
+  return basename(directory) === '..data' ? dirname(directory) : directory
+}
+
 /** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
-export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: IngressListenerConfig): TransportSocket {
+export function ingressTls(
+  { Service }: IngressConfig,
+  { Protocol, TLS }: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
+): TransportSocket {
   const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(certificateSecretName)
-  const alpn = !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
+  const alpn = !isL7Protocol(Protocol)
+    ? []
+    : speaksHttp2(Protocol) || TLS.OffersHttp2
+      ? ['h2', 'http/1.1']
+      : ['http/1.1']
   return {
     name: 'tls',
     typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
@@ -42,9 +59,44 @@ export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: Ingres
         ...(TLS.Certificates.length === 0
           ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS } }
           : {}),
+        ...(TLS.ClientCAs ? { validation_context: clientValidation(TLS) } : {}),
         ...(alpn.length === 0 ? {} : { alpn_protocols: alpn }),
       },
-      require_client_certificate: false,
+      require_client_certificate: Boolean(TLS.ClientCAs) && !TLS.AllowsInsecureClients,
     }),
+  }
+}
+
+/** The CAs are part of the listener, so that a change drains the connections of clients that the old CAs admitted. */
+const clientValidation = ({ ClientCAs = '', AllowsInsecureClients }: IngressTls) => ({
+  trusted_ca: { inline_string: ClientCAs },
+  ...(AllowsInsecureClients ? ({ trust_chain_verification: 'ACCEPT_UNTRUSTED' } as const) : {}),
+})
+
+/** The name of the filter chain for clients whose SNI selects no other. No hostname has this form. */
+const OTHER_CLIENTS = '(other)'
+
+const specificity = (hostname: string): number => (hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER)
+
+/**
+ * Returns the fields of a listener that selects a filter chain by SNI. Unlike `server_names`, a matcher can tell a
+ * client without an SNI from one with any SNI.
+ *
+ * @param chains - by hostname
+ */
+export function serverSelection(
+  chains: ReadonlyMap<string, FilterChain>,
+  other: FilterChain,
+): Pick<Listener, 'listener_filters' | 'filter_chain_matcher' | 'filter_chains'> {
+  const matchers = [...chains.keys()]
+    .sort((a, b) => specificity(b) - specificity(a))
+    .map((hostname) => ({
+      predicate: hasSni(hostname.replaceAll('.', '\\.').replace('*', '.+')),
+      on_match: selectChain(hostname),
+    }))
+  return {
+    listener_filters: [TLS_INSPECTOR],
+    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: selectChain(OTHER_CLIENTS) },
+    filter_chains: [...chains, [OTHER_CLIENTS, other] as const].map(([name, chain]) => ({ name, ...chain })),
   }
 }

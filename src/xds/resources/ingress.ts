@@ -10,70 +10,109 @@ import {
   type IngressListenerConfig,
   isL7Protocol,
   type ResolvedUpstream,
+  type TableRoute,
+  tableTargets,
 } from '#mesh'
+import { backendTlsClusterName, backendTlsResources } from './backend-tls.ts'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { inboundConnectionManager, type MeshHttp } from './inbound-http.ts'
-import { ingressSecrets, ingressTls } from './ingress-tls.ts'
-import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
-import { upstreamFilter } from './outbound.ts'
-import { routesOf, toEnvoyHeaderFields } from './routes.ts'
+import { CLOSE_CONNECTION_FILTER, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import { inboundConnectionManager } from './inbound-http.ts'
+import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
+import { ingressSecrets, ingressTls, serverSelection } from './ingress-tls.ts'
+import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
+import { upstreamFilter, upstreamStatPrefix } from './outbound.ts'
+import { CORS_FILTER } from './route-filters.ts'
 import { secretsOf } from './tls.ts'
 import { addressOf } from './values.ts'
 
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
+
 /** Returns all resources of an ingress or API gateway. */
 export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
-  const upstreams = new Map(proxyConfig.Upstreams.map((upstream) => [upstream.ID, upstream]))
+  const { Listeners, Upstreams } = proxyConfig
+  const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
+  const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
+  const routes = [...new Set(hosts.flatMap(tableRoutesOf))]
+  const targets = routes.flatMap((route) => tableTargets(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })))
+  const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
+  const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
   return {
     secrets: [
       ...secretsOf({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig),
     ],
-    clusters: upstreamClusters(proxyConfig),
+    clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...(hasTcpRoute ? [NO_BACKEND] : [])],
     endpoints: upstreamEndpoints(proxyConfig),
-    listeners: proxyConfig.Listeners.flatMap((listener) => {
-      const filter = filterOf(listener, upstreams, proxyConfig.HTTP)
-      return filter ? [ingressListener(proxyConfig, listener, filter)] : []
-    }),
-    routes: proxyConfig.Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).map((listener) =>
-      routesAt(listener, upstreams),
+    listeners: [
+      ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []),
+      ...backendTls.listeners,
+    ],
+    routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
+      ingressRoutes(each, upstreams),
     ),
   }
 }
 
-function ingressListener(proxyConfig: IngressConfig, listener: IngressListenerConfig, filter: Filter): Listener {
-  const tls = listener.TLS.Enabled ? { transport_socket: ingressTls(proxyConfig, listener) } : {}
+const tableRoutesOf = ({ Routes = [] }: IngressHost): readonly TableRoute[] =>
+  Routes.filter((route) => 'Backends' in route)
+
+function ingressListener(
+  proxyConfig: IngressConfig,
+  listener: IngressListenerConfig,
+  upstreams: Upstreams,
+): Listener | undefined {
+  const { Protocol, TLS, Servers } = listener
+  const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener) : tcpFilter(listener, upstreams)
+  if (!filter) return undefined
+  const chain = { filters: [filter], ...(TLS.Enabled ? { transport_socket: ingressTls(proxyConfig, listener) } : {}) }
+  const named = (Servers ?? []).map(({ Hostname, TLS: own }): [string, FilterChain] => [
+    Hostname,
+    own.Certificates.length === 0
+      ? { filters: [CLOSE_CONNECTION_FILTER] }
+      : {
+          filters: [httpFilter(proxyConfig, listener, Hostname)],
+          transport_socket: ingressTls(proxyConfig, { Protocol, TLS: own }),
+        },
+  ])
   return {
     name: listener.Name,
     address: addressOf(listener),
-    filter_chains: [{ filters: [filter], ...tls }],
+    ...(Servers ? serverSelection(new Map(named), chain) : { filter_chains: [chain] }),
     traffic_direction: 'OUTBOUND',
   }
 }
 
-type Upstreams = ReadonlyMap<string, ResolvedUpstream>
-
-function filterOf(
-  { Port, Protocol, Hosts }: IngressListenerConfig,
-  upstreams: Upstreams,
-  mesh: MeshHttp,
-): Filter | undefined {
-  if (isL7Protocol(Protocol)) {
-    const handling = { statPrefix: `ingress_upstream_${Port}`, protocol: Protocol, routes: String(Port) }
-    return inboundConnectionManager({ ...handling, mesh, access: undefined, forwardsCaller: false })
-  }
-  const upstream = upstreams.get(Hosts[0]?.Upstream ?? '')
-  return upstream && upstreamFilter({ ...upstream, Protocol })
+function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConfig, server?: string): Filter {
+  const { Port, Protocol: protocol, Hosts } = listener
+  return inboundConnectionManager({
+    ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
+    ...{ mesh, access: undefined, forwardsCaller: false },
+    // The filter is there before a route needs it, because adding it would drain the listener.
+    filters: Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : [],
+  })
 }
 
-const routesAt = ({ Port, Hosts }: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration => ({
-  name: String(Port),
-  virtual_hosts: Hosts.map((host) => virtualHost(host, upstreams.get(host.Upstream))),
-  validate_clusters: true,
-})
+/** A cluster without endpoints, so that Envoy closes an invalid backend's share of the connections. */
+const NO_BACKEND = { name: 'invalid_backend', type: 'STATIC', connect_timeout: '1s' } as const satisfies Cluster
 
-const virtualHost = (host: IngressHost, upstream: ResolvedUpstream | undefined) => ({
-  name: host.Name,
-  domains: host.Domains,
-  routes: upstream ? routesOf(upstream) : [],
-  ...toEnvoyHeaderFields(host),
-})
+function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams: Upstreams): Filter | undefined {
+  if (!host?.Routes) {
+    const upstream = upstreams.get(host?.Upstream ?? '')
+    return upstream && upstreamFilter({ ...upstream, Protocol })
+  }
+  const backends = tableRoutesOf(host).flatMap(({ Backends }) => Backends)
+  const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
+  const splits = backends.flatMap(({ Upstream, TLS, Weight }) => {
+    const upstream = upstreams.get(Upstream)
+    const whole = (Cluster: string) => [{ Cluster, Weight: 100 }]
+    const own = !upstream?.Splits.length
+      ? whole(NO_BACKEND.name)
+      : TLS
+        ? whole(backendTlsClusterName(upstream, TLS, false))
+        : upstream.Splits
+    return own.map((split) => ({ ...split, Weight: (split.Weight * Weight) / total }))
+  })
+  const first = backends.map(({ Upstream }) => upstreams.get(Upstream)).find(Boolean)
+  if (!first) return CLOSE_CONNECTION_FILTER
+  return tcpProxyWithRetries(upstreamStatPrefix(first), tcpDestination(splits))
+}

@@ -13,7 +13,7 @@ const MIN_RSA_BITS = 2048
 const CURVES: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
 
 /** Parses the certificates in a PEM string; returns none if any is malformed. */
-function certificatesOf(pem: string): X509Certificate[] {
+export function certificatesOf(pem: string): X509Certificate[] {
   try {
     return pem
       .split(/(?=^-----BEGIN CERTIFICATE-----)/m)

@@ -1,0 +1,202 @@
+/**
+ * Finds values in Gateway API records that Envoy would reject. Routes of many owners share one RouteConfiguration, so
+ * one such value would stop the updates of all of them.
+ */
+import {
+  type GatewayBackendTls,
+  type GatewayCors,
+  type GatewayFilters,
+  type GatewayHeaderFilter,
+  type GatewayPathChange,
+  type GatewayRouteMatch,
+  type GatewayRule,
+  type GatewayTarget,
+  InlineCertificate,
+  type KubernetesGateway,
+  type KubernetesRoute,
+} from '#codec'
+import { tlsVersionProblems } from '../entries/defaults.ts'
+import { certificatesOf, inlineCertificateProblems } from '../entries/envoy/keys.ts'
+import {
+  EntryCheck,
+  field,
+  items,
+  MAX_DURATION_MS,
+  type Problems,
+  required,
+  uint32Problem,
+} from '../entries/envoy/values.ts'
+import {
+  controlCharacterProblem,
+  headerNameProblem,
+  headerValueProblem,
+  hostNameProblem,
+  methodProblem,
+  modifiedHeaderProblem,
+  portProblem,
+  rangeProblem,
+} from '../entries/field-checks.ts'
+import { disclosureProblem } from '../entries/format-string.ts'
+
+/** A rule's and a backend's filter together stay below Envoy's limit of 1000 added headers. */
+const MAX_ADDED_HEADERS = 256
+/** The Gateway API's limit. It also bounds the regexes that are derived from paths and origins. */
+const MAX_TEXT_BYTES = 1024
+/** Envoy's longest backoff is twenty times the configured one, and must be a valid duration too. */
+const MAX_BACKOFF_MS = MAX_DURATION_MS / 100
+const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
+
+/** Returns the first reason why Envoy would reject a route, starting with the field's name, or undefined. */
+export function kubernetesRouteEnvoyProblem(route: KubernetesRoute): string | undefined {
+  const [problem] = routeProblems(route, new EntryCheck(''))
+  return problem
+}
+
+/** Returns the first reason why Envoy would reject a gateway, or undefined. It never quotes a key. */
+export function kubernetesGatewayEnvoyProblem(gateway: KubernetesGateway): string | undefined {
+  const [problem] = gatewayProblems(gateway)
+  return problem
+}
+
+const oneOf = <T>(value: T, allowed: readonly T[]): string | undefined =>
+  allowed.includes(value) ? undefined : `must be one of ${JSON.stringify(allowed)}`
+
+const textProblem = (text: string): string | undefined =>
+  Buffer.byteLength(text) > MAX_TEXT_BYTES ? `must be ${MAX_TEXT_BYTES} bytes or fewer` : controlCharacterProblem(text)
+
+const hostProblem = (host: string, wildcard = false): string | undefined =>
+  host === '' ? undefined : hostNameProblem(host, { wildcard })
+
+const caProblem = (pem: string): string | undefined =>
+  pem === '' || hasOnlyCertificates(pem) ? undefined : 'is not a list of X.509 certificates in PEM'
+
+/** Envoy parses every PEM block of a CA bundle, and would enforce a revocation list in it. */
+function hasOnlyCertificates(pem: string): boolean {
+  const { length } = certificatesOf(pem)
+  return length > 0 && length === pem.split('-----BEGIN ').length - 1
+}
+
+function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: KubernetesGateway): Problems {
+  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of items('Listeners', Listeners)) {
+    yield* field(`${at}.Hostname`, hostProblem(Hostname, true))
+    yield* field(`${at}.ClientCAs`, caProblem(ClientCAs))
+    for (const problem of tlsVersionProblems(MinVersion, MaxVersion)) yield `${at}: ${problem}`
+  }
+  for (const [at, { Name, AreFiles, ...pair }] of items('Certificates', Certificates)) {
+    yield* field(`${at}.Name`, required(Name), textProblem(Name))
+    if (AreFiles) {
+      for (const [key, path] of Object.entries(pair)) yield* field(`${at}.${key}`, required(path), textProblem(path))
+    } else for (const problem of inlineCertificateProblems(InlineCertificate.of(pair))) yield `${at}.${problem}`
+  }
+  if (ClientCertificate !== '' && !Certificates?.some(({ Name }) => Name === ClientCertificate)) {
+    yield 'ClientCertificate is not one of Certificates'
+  }
+}
+
+function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
+  for (const [at, host] of items('Hostnames', Hostnames)) yield* field(at, required(host), hostProblem(host, true))
+  for (const [name, rule] of items('Rules', Rules)) {
+    for (const [at, match] of items(`${name}.Matches`, rule.Matches)) yield* matchProblems(at, match, check)
+    yield* filterProblems(`${name}.Filters`, rule.Filters, rule)
+    for (const [at, { Target, Weight, Filters }] of items(`${name}.Backends`, rule.Backends)) {
+      yield* field(`${at}.Weight`, uint32Problem(Weight))
+      yield* targetProblems(`${at}.Target`, Target)
+      yield* filterProblems(`${at}.Filters`, Filters, rule)
+    }
+    if (!rule.Retry) continue
+    const { Attempts, Codes, BackoffMs } = rule.Retry
+    yield* field(`${name}.Retry.Attempts`, uint32Problem(Attempts))
+    yield* field(`${name}.Retry.BackoffMs`, rangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
+    for (const [at, code] of items(`${name}.Retry.Codes`, Codes)) yield* field(at, rangeProblem(code, 100, 999))
+  }
+}
+
+function* matchProblems(
+  name: string,
+  { Path, Method, Headers, Query }: GatewayRouteMatch,
+  check: EntryCheck,
+): Problems {
+  const path = `${name}.Path.Value`
+  yield* field(`${name}.Path.Type`, oneOf(Path.Type, ['exact', 'prefix', 'regex', ...(Path.Value ? [] : [''])]))
+  if (Path.Type === 'regex') {
+    yield* field(path, required(Path.Value))
+    yield* check.regex(path, Path.Value)
+  } else if (Path.Type !== '') {
+    const isPath = /^\/[^?#]*$/.test(Path.Value)
+    yield* field(path, textProblem(Path.Value), isPath ? undefined : 'must start with "/" and contain no "?" or "#"')
+  }
+  if (Method !== '') yield* field(`${name}.Method`, methodProblem(Method))
+  for (const [list, conditions, nameProblem] of [
+    ['Headers', Headers, headerNameProblem],
+    ['Query', Query, textProblem],
+  ] as const) {
+    for (const [at, { Name, Type, Value }] of items(`${name}.${list}`, conditions)) {
+      yield* field(`${at}.Name`, required(Name), nameProblem(Name))
+      yield* field(`${at}.Type`, oneOf(Type, ['exact', 'regex']))
+      if (Type !== 'regex') continue
+      yield* field(`${at}.Value`, required(Value))
+      yield* check.regex(`${at}.Value`, Value)
+    }
+  }
+}
+
+function* filterProblems(name: string, filters: GatewayFilters, rule: GatewayRule): Problems {
+  const { RequestHeaders, ResponseHeaders, Redirect, Rewrite, Mirrors, CORS } = filters
+  if (RequestHeaders) yield* headerProblems(`${name}.RequestHeaders`, RequestHeaders)
+  if (ResponseHeaders) yield* headerProblems(`${name}.ResponseHeaders`, ResponseHeaders)
+  if (Redirect) {
+    yield* field(`${name}.Redirect.Scheme`, oneOf(Redirect.Scheme, ['', 'http', 'https']))
+    yield* field(`${name}.Redirect.Port`, portProblem(Redirect.Port, { optional: true }))
+    yield* field(`${name}.Redirect.StatusCode`, oneOf(Redirect.StatusCode, REDIRECT_CODES))
+  }
+  for (const [at, url] of [
+    [`${name}.Redirect`, Redirect],
+    [`${name}.Rewrite`, Rewrite],
+  ] as const) {
+    if (url) yield* field(`${at}.Hostname`, hostProblem(url.Hostname))
+    if (url?.Path) yield* pathChangeProblems(`${at}.Path`, url.Path, rule)
+  }
+  for (const [at, { Target, Percent }] of items(`${name}.Mirrors`, Mirrors)) {
+    yield* field(`${at}.Percent`, rangeProblem(Percent, 0, 100))
+    yield* targetProblems(`${at}.Target`, Target)
+  }
+  if (CORS) yield* corsProblems(`${name}.CORS`, CORS)
+}
+
+function* headerProblems(name: string, { Add, Set: set, Remove }: GatewayHeaderFilter): Problems {
+  const added = [...items(`${name}.Add`, Add), ...items(`${name}.Set`, set)]
+  if (added.length > MAX_ADDED_HEADERS) yield `${name} must add and set at most ${MAX_ADDED_HEADERS} headers`
+  for (const [at, { Name, Value }] of added) {
+    const escaped = Value.replaceAll('%', '%%')
+    yield* field(`${at}.Name`, modifiedHeaderProblem(Name))
+    yield* field(`${at}.Value`, headerValueProblem(escaped), disclosureProblem(escaped))
+  }
+  for (const [at, header] of items(`${name}.Remove`, Remove)) yield* field(at, modifiedHeaderProblem(header))
+}
+
+function* pathChangeProblems(name: string, { Type, Value }: GatewayPathChange, { Matches }: GatewayRule): Problems {
+  yield* field(`${name}.Type`, oneOf(Type, ['full', 'prefix']))
+  yield* field(`${name}.Value`, textProblem(Value))
+  if (Type === 'prefix' && Matches?.some(({ Path }) => Path.Type === 'exact' || Path.Type === 'regex')) {
+    yield `${name} replaces a prefix, so every match of the rule must be a path prefix`
+  }
+}
+
+function* corsProblems(name: string, cors: GatewayCors): Problems {
+  for (const list of ['AllowOrigins', 'AllowMethods', 'AllowHeaders', 'ExposeHeaders'] as const) {
+    for (const [at, text] of items(`${name}.${list}`, cors[list])) yield* field(at, required(text), textProblem(text))
+  }
+  yield* field(`${name}.MaxAgeSeconds`, uint32Problem(cors.MaxAgeSeconds))
+}
+
+function* targetProblems(name: string, { Service, TLS }: GatewayTarget): Problems {
+  if (Service !== '' && TLS) yield* backendTlsProblems(`${name}.TLS`, TLS)
+}
+
+function* backendTlsProblems(name: string, { Hostname, CACertificates, DNSNames, URIs }: GatewayBackendTls): Problems {
+  yield* field(`${name}.Hostname`, required(Hostname), hostProblem(Hostname))
+  yield* field(`${name}.CACertificates`, caProblem(CACertificates))
+  for (const [at, host] of items(`${name}.DNSNames`, DNSNames))
+    yield* field(at, required(host), hostProblem(host, true))
+  for (const [at, uri] of items(`${name}.URIs`, URIs)) yield* field(at, required(uri), textProblem(uri))
+}

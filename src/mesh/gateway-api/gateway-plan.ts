@@ -1,0 +1,171 @@
+/**
+ * Resolves a KubernetesGateway record and its routes into the gateway's listeners and upstream queries.
+ */
+import { foldCase } from '#base'
+import type { HttpRoute, KubernetesGateway, KubernetesListener, KubernetesRoute, Node } from '#codec'
+import type { EntrySource } from '../entries/entry-source.ts'
+import type { BoundListener } from '../proxy-config/api-gateway.ts'
+import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
+import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
+import type { IngressListenerConfig, IngressTls } from '../proxy-config/edge-gateway-types.ts'
+import { wildcardAddress } from '../proxy-config/public-listener.ts'
+import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { type EntryRoute, entryRoute, foreignBindings, repeatsRecord } from './entry-routes.ts'
+import { byRouteAge, compileRoutes, type TargetResolver } from './route-table.ts'
+import { ANY_HOST, type AttachedRoute, MAX_INHERITED_ROUTES, misdirectedHosts, virtualHosts } from './virtual-hosts.ts'
+
+/** Inputs for resolving a Gateway's listeners and upstream queries. */
+export interface KubernetesGatewayInputs extends UpstreamContext {
+  readonly node: Node
+  readonly gateway: KubernetesGateway
+  /** The routes that are attached to the gateway. */
+  readonly routes: readonly KubernetesRoute[]
+  readonly entries: EntrySource
+  readonly resolve: TargetResolver
+}
+
+/** Whether an operator or another cluster has taken over a gateway's config entry, which then replaces its record. */
+export function hasForeignGatewayEntry(entries: EntrySource, service: string, datacenter: string): boolean {
+  const entry = entries.get('api-gateway', service)
+  return entry !== undefined && !repeatsRecord(entry, datacenter)
+}
+
+/** Resolves a Gateway's record into its listeners and upstream queries. */
+export const kubernetesGatewayPlan = (inputs: KubernetesGatewayInputs): IngressPlan => new Planner(inputs).plan()
+
+type Opened = Pick<IngressListenerConfig, 'TLS' | 'Hosts' | 'Servers'>
+
+const hostnameOf = ({ Hostname }: KubernetesListener): string => Hostname.toLowerCase() || ANY_HOST
+
+class Planner {
+  readonly #inputs: KubernetesGatewayInputs
+  /** By listener name, from the oldest route to the newest. */
+  readonly #records = new Map<string, Set<KubernetesRoute>>()
+  readonly #foreign: ReadonlyMap<string, BoundListener>
+  readonly #certificates: ReadonlySet<string>
+  readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
+  readonly #entryRoutes = new Map<string, EntryRoute>()
+  readonly #queries = new Map<string, UpstreamQuery>()
+  readonly #budget = { left: MAX_INHERITED_ROUTES }
+  readonly #unsupported: string[] = []
+
+  constructor(inputs: KubernetesGatewayInputs) {
+    const { gateway, routes, entries, datacenter } = inputs
+    this.#inputs = inputs
+    this.#foreign = foreignBindings(entries, gateway, datacenter)
+    this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
+    for (const route of routes.toSorted(byRouteAge)) {
+      for (const { Gateway, Listener } of route.Gateways ?? []) {
+        if (foldCase(Gateway) !== foldCase(gateway.Service)) continue
+        this.#records.set(Listener, (this.#records.get(Listener) ?? new Set()).add(route))
+      }
+    }
+  }
+
+  plan(): IngressPlan {
+    const { gateway, proxy, node } = this.#inputs
+    const Address = proxy.Address || wildcardAddress(node.Address)
+    const listeners = [...Map.groupBy(gateway.Listeners ?? [], ({ Port }) => Port)].flatMap(([Port, together]) => {
+      const first = together[0]!
+      const same = together.filter(({ Protocol }) => Protocol === first.Protocol)
+      if (same.length < together.length) this.#unsupported.push(`port ${Port} with several protocols`)
+      const Protocol = first.Protocol === 'TCP' ? 'tcp' : 'http'
+      const opened = Protocol === 'tcp' ? this.#tcpPort(first) : this.#httpPort(same)
+      return opened ? [{ ...opened, Name: `${Protocol}:${Address}:${Port}`, Address, Port, Protocol }] : []
+    })
+    if (this.#budget.left < 0) {
+      const limit = `more than ${MAX_INHERITED_ROUTES} matches that hostnames inherit from less specific hostnames`
+      this.#unsupported.push(`${limit}: some hostnames get only their own routes`)
+    }
+    const rules = [...this.#entryRoutes.values()].flatMap((route) => [...route.rules])
+    return {
+      listeners,
+      certificates: gateway.Certificates ?? [],
+      clientCertificate: gateway.ClientCertificate,
+      queries: [...this.#queries.values()],
+      compose: (built) => rules.map(([id, rule]) => buildVirtualHostUpstream(id, [rule], built)),
+      unsupported: this.#unsupported,
+    }
+  }
+
+  /** The oldest route gets all connections. A listener without a route is not opened. */
+  #tcpPort(listener: KubernetesListener): Opened | undefined {
+    const TLS = this.#tlsOf([listener])
+    if (TLS.Enabled && TLS.Certificates.length === 0) return undefined
+    const host = { Name: listener.Name, Domains: [], Upstream: '', RequestHeaders: null, ResponseHeaders: null }
+    const record = [...(this.#records.get(listener.Name) ?? [])].find(({ Kind }) => Kind === 'TCPRoute')
+    if (record) return { TLS, Hosts: [{ ...host, Routes: this.#compile(record).routes }] }
+    const service = this.#foreign.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
+    return service && { TLS, Hosts: [{ ...host, Upstream: this.#query(service.Name) }] }
+  }
+
+  #httpPort(together: readonly KubernetesListener[]): Opened | undefined {
+    const byHostname = Map.groupBy(together, hostnameOf)
+    const names = new Set(byHostname.keys())
+    const servers = [...byHostname].map(([Hostname, same]) => {
+      const attached = [...new Set(same.flatMap(({ Name }) => this.#attachedTo(Name)))]
+      return { Hostname, TLS: this.#tlsOf(same), Hosts: virtualHosts(Hostname, attached, names, this.#budget) }
+    })
+    const TLS = this.#tlsOf(together)
+    if (!TLS.Enabled) return { TLS, Hosts: servers.flatMap(({ Hosts }) => Hosts) }
+    if (TLS.Certificates.length === 0) return undefined
+    // A client without a matching SNI, such as a load balancer, reaches every listener that has the same demands on it.
+    const demandsOf = ({ Certificates, ...demands }: IngressTls) => JSON.stringify([Certificates.length > 0, demands])
+    const Hosts = servers.flatMap((server) =>
+      demandsOf(server.TLS) === demandsOf(TLS)
+        ? server.Hosts
+        : server.Hosts.map((host) => ({ ...host, Routes: [], IsMisdirected: true })),
+    )
+    if (names.size === 1) return { TLS, Hosts }
+    const Servers = servers.map((server) => ({
+      ...server,
+      Hosts: [...server.Hosts, ...misdirectedHosts(server.Hostname, names)],
+    }))
+    return { TLS, Hosts, Servers }
+  }
+
+  /** Serves the certificates of all listeners, with the other settings of the first. */
+  #tlsOf(listeners: readonly KubernetesListener[]): IngressTls {
+    const { Protocol, MinVersion, MaxVersion, ClientCAs, AllowsInsecureClients } = listeners[0]!
+    const named = new Set(listeners.flatMap(({ Certificates }) => Certificates ?? []))
+    return {
+      Enabled: Protocol === 'HTTPS' || (Protocol === 'TCP' && (named.size > 0 || ClientCAs !== '')),
+      Certificates: [...named].filter((name) => this.#certificates.has(name)),
+      ...{ MinVersion, MaxVersion, CipherSuites: [], ClientCAs, AllowsInsecureClients, OffersHttp2: true },
+    }
+  }
+
+  #attachedTo(listener: string): readonly AttachedRoute[] {
+    const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => Kind !== 'TCPRoute')
+    const entries = this.#foreign.get(listener)?.http ?? []
+    return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
+  }
+
+  #compile(record: KubernetesRoute): AttachedRoute {
+    const known = this.#compiled.get(record)
+    if (known) return known
+    const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls: true })
+    for (const query of queries) this.#queries.set(query.id, query)
+    const attached = { hostnames: record.Hostnames ?? [], routes, closesHosts: false }
+    this.#compiled.set(record, attached)
+    return attached
+  }
+
+  #entryRoute(entry: HttpRoute): AttachedRoute {
+    const known = this.#entryRoutes.get(entry.Name)
+    if (known) return known
+    const route = entryRoute(entry)
+    if (route.closesHosts) {
+      this.#unsupported.push(`requests for the hosts of "${entry.Name}" require a JSON Web Token and are rejected`)
+    }
+    for (const { Services } of entry.Rules ?? []) for (const { Name } of Services ?? []) this.#query(Name)
+    this.#entryRoutes.set(entry.Name, route)
+    return route
+  }
+
+  /** @returns the ID of the upstream for a service in a config entry */
+  #query(service: string): string {
+    this.#queries.set(service, backendUpstreamQuery(this.#inputs, service, service))
+    return service
+  }
+}

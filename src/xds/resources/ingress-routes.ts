@@ -1,0 +1,69 @@
+/**
+ * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
+ */
+import type { IngressHost, IngressListenerConfig, ResolvedUpstream } from '#mesh'
+import type { Route, RouteConfiguration } from './kinds.ts'
+import { envoyRoutes } from './route-table.ts'
+import { routesOf, toEnvoyHeaderFields } from './routes.ts'
+
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
+
+/** @param server - the hostname of one of the listener's `Servers` */
+export const ingressRouteConfigName = ({ Port }: IngressListenerConfig, server?: string): string =>
+  server === undefined ? String(Port) : `${Port}/${server}`
+
+/** Returns the names that a listener's route configurations can have. */
+export const ingressRouteConfigNames = (listener: IngressListenerConfig): readonly string[] => [
+  ingressRouteConfigName(listener),
+  ...(listener.Servers ?? []).map(({ Hostname }) => ingressRouteConfigName(listener, Hostname)),
+]
+
+/** Tells an HTTP/2 client that has reused a connection for another host to open a new one. */
+const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 421 } }
+
+/** Returns the route configurations of an L7 listener. */
+export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration[] {
+  const { Port, TLS, Servers = [] } = listener
+  const table = { Port, IsTls: TLS.Enabled, Untimed: false }
+  // Many hosts can have the same route.
+  const rendered = new Map<object, readonly Route[]>()
+  const hostRoutes = (host: IngressHost): readonly Route[] =>
+    (host.Routes ?? [host]).flatMap((route) => {
+      if (!('Backends' in route)) {
+        const upstream = upstreams.get(route.Upstream)
+        return upstream ? routesOf(upstream) : []
+      }
+      if (!rendered.has(route)) rendered.set(route, envoyRoutes(route, table, upstreams))
+      return rendered.get(route) ?? []
+    })
+  const configuration = (hosts: readonly IngressHost[], server?: string): RouteConfiguration => {
+    const ignoresPorts = !hosts.some(dependsOnPort)
+    const taken = new Set(hosts.flatMap(({ Domains }) => Domains))
+    return {
+      name: ingressRouteConfigName(listener, server),
+      virtual_hosts: hosts.map((host) => ({
+        name: host.Name,
+        domains: ignoresPorts ? host.Domains : withAnyPort(host.Domains, taken),
+        routes: host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host),
+        ...toEnvoyHeaderFields(host),
+      })),
+      validate_clusters: true,
+      // Clients may reach the gateway at another port than the listener's, such as a NodePort.
+      ...(ignoresPorts ? { ignore_port_in_host_matching: true } : {}),
+    }
+  }
+  const served = Servers.filter((server) => server.TLS.Certificates.length > 0)
+  return [configuration(listener.Hosts), ...served.map(({ Hosts, Hostname }) => configuration(Hosts, Hostname))]
+}
+
+const PORT = /:[\d*]*$/
+
+/** Whether a config entry names a host only with a port, which Envoy would never match if it ignored ports. */
+const dependsOnPort = ({ Domains }: IngressHost): boolean =>
+  Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
+
+/** Envoy allows one wildcard in a domain, so this covers only the hosts without one. */
+const withAnyPort = (domains: readonly string[], taken: ReadonlySet<string>): readonly string[] => [
+  ...domains,
+  ...domains.flatMap((name) => (PORT.test(name) || name.includes('*') || taken.has(`${name}:*`) ? [] : `${name}:*`)),
+]
