@@ -1,60 +1,116 @@
 /**
- * Reports the health of Gateway API Gateways and HTTPRoutes from their status conditions.
+ * Reports the health of Gateway API objects from their status conditions, and the CRDs that are missing.
  */
+import { messageOf } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { type Condition, FIELDS_SUPPORTED, GATEWAY_GROUP, type Gateway } from '../gateway-api/objects.ts'
-import type { Route } from '../gateway-api/route-objects.ts'
+import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
+import { listGatewayApi } from './gateway-api-objects.ts'
 
-interface Status {
+interface Conditioned {
   readonly conditions?: readonly Condition[]
-  readonly listeners?: readonly { readonly name: string; readonly conditions?: readonly Condition[] }[]
 }
 
-/** Checks the status of all Gateway API Gateways and routes that belong to this Helm release. */
+/** The fields of all kinds that the checks read. */
+interface ApiObject extends KubeObject {
+  readonly spec?: {
+    readonly gatewayClassName?: string
+    readonly parentRef?: { readonly name: string; readonly namespace?: string }
+  }
+  readonly status?: Conditioned & {
+    readonly addresses?: readonly { readonly value: string }[]
+    readonly listeners?: readonly (Conditioned & { readonly name: string })[]
+    readonly parents?: readonly (Conditioned & { readonly controllerName: string })[]
+    readonly ancestors?: readonly (Conditioned & { readonly controllerName: string })[]
+  }
+}
+
+/** A gateway serves nothing without these kinds. The others came with later versions of the Gateway API. */
+const REQUIRED_KINDS = ['Gateway', 'HTTPRoute']
+/** The kinds whose status has a list of entries by controller. */
+const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy']
+const KINDS = ['Gateway', 'ListenerSet', ...ATTACHING_KINDS]
+/** Conditions that report something when they are true. */
+const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
+const WARNING_TYPES = [FIELDS_SUPPORTED, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
+
+const pluralOf = (kind: string): string => `${kind.toLowerCase().replace(/cy$/, 'cie')}s`
+const nameOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
+
+/** Checks the status of all Gateway API objects that belong to this Helm release. */
 export async function apiGatewayFindings(
-  { apiGateways }: Pick<ControllerSettings, 'apiGateways'>,
-  tools: ClusterTools,
+  { apiGateways }: { readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'className'> },
+  tools: Pick<ClusterTools, 'get'>,
 ): Promise<readonly Finding[]> {
-  const list = async <T>(resource: string) =>
-    (await tools.get<{ readonly items: readonly T[] }>([`${resource}.${GATEWAY_GROUP}`, '--all-namespaces']))?.items ??
-    []
-  const [gateways, routes] = await Promise.all([list<Gateway>('gateways'), list<Route>('httproutes')])
-  const own = gateways.filter(({ spec }) => spec.gatewayClassName === apiGateways.className)
-  return [...own.flatMap(gatewayFinding), ...routes.flatMap(routeFinding)]
+  const unreadable: Finding[] = []
+  const list = (kind: string) =>
+    listGatewayApi<ApiObject>(tools, pluralOf(kind)).catch((error: unknown) => {
+      if (REQUIRED_KINDS.includes(kind)) throw error
+      unreadable.push({ level: 'warning', what: kind, text: `not checked: ${messageOf(error)}` })
+      return []
+    })
+  const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
+  const gateways = (objects.get('Gateway') ?? []).filter(({ spec }) => spec?.gatewayClassName === apiGateways.className)
+  const names = new Set(gateways.map(nameOf))
+  const listenerSets = (objects.get('ListenerSet') ?? []).filter(({ metadata, spec }) =>
+    names.has(`${spec?.parentRef?.namespace ?? metadata.namespace}/${spec?.parentRef?.name}`),
+  )
+  return [
+    ...missingFindings(KINDS.filter((kind) => objects.get(kind) === undefined)),
+    ...unreadable,
+    ...gateways.flatMap(gatewayFindings),
+    ...listenerSets.flatMap((each) => listenerFindings('ListenerSet', each)),
+    ...ATTACHING_KINDS.flatMap((kind) => (objects.get(kind) ?? []).flatMap((each) => attachmentFindings(kind, each))),
+  ]
 }
 
-function gatewayFinding({ metadata, status }: Gateway): readonly Finding[] {
-  const what = `Gateway ${metadata.namespace}/${metadata.name}`
-  const { conditions, listeners = [] } = (status ?? {}) as Status
-  const wrong = [
-    ...failedConditions(conditions).map((each) => problem(what, each)),
-    ...listeners.flatMap((listener) =>
+function missingFindings(kinds: readonly string[]): readonly Finding[] {
+  if (kinds.length === 0) return []
+  const finding = { what: 'Gateway API', text: `no CRD is installed for ${kinds.join(', ')}` }
+  if (!kinds.some((kind) => REQUIRED_KINDS.includes(kind))) return [{ ...finding, level: 'ok' }]
+  return [
+    { ...finding, level: 'warning', hint: 'install the Gateway API CRDs; the controller picks them up by itself' },
+  ]
+}
+
+function gatewayFindings(gateway: ApiObject): readonly Finding[] {
+  const wrong = listenerFindings('Gateway', gateway)
+  const text = `listening on ${gateway.status?.addresses?.[0]?.value ?? ''}`
+  return wrong.length > 0 ? wrong : [{ level: 'ok', what: `Gateway ${nameOf(gateway)}`, text }]
+}
+
+function listenerFindings(kind: string, object: ApiObject): readonly Finding[] {
+  const what = `${kind} ${nameOf(object)}`
+  return [
+    ...findingsOf(what, object.status?.conditions),
+    ...(object.status?.listeners ?? []).flatMap(({ name, conditions = [] }) =>
       // Skip `Programmed`: it is false only when another condition has failed, and that condition names the cause.
-      failedConditions(listener.conditions)
-        .filter(({ type }) => type !== 'Programmed')
-        .map((each) => problem(`${what}, listener ${listener.name}`, each)),
+      findingsOf(
+        `${what}, listener ${name}`,
+        conditions.filter(({ type }) => type !== 'Programmed'),
+      ),
     ),
   ]
-  return wrong.length > 0 ? wrong : [{ level: 'ok', what, text: `listening on ${addressIn(status)}` }]
 }
 
-const addressIn = (status: object | undefined): string =>
-  ((status ?? {}) as { readonly addresses?: readonly { readonly value: string }[] }).addresses?.[0]?.value ?? ''
-
-function routeFinding({ metadata, status }: Route): readonly Finding[] {
-  const own = (status?.parents ?? []).filter(({ controllerName }) => controllerName === CONTROLLER_NAME)
-  const what = `HTTPRoute ${metadata.namespace}/${metadata.name}`
-  return own.flatMap(({ conditions }) => failedConditions(conditions).map((each) => problem(what, each)))
+function attachmentFindings(kind: string, object: ApiObject): readonly Finding[] {
+  const { parents, ancestors = [] } = object.status ?? {}
+  const own = (parents ?? ancestors).filter(({ controllerName }) => controllerName === CONTROLLER_NAME)
+  return findingsOf(
+    `${kind} ${nameOf(object)}`,
+    own.flatMap(({ conditions = [] }) => conditions),
+  )
 }
 
-const failedConditions = (conditions: readonly Condition[] = []) => conditions.filter(({ status }) => status !== 'True')
-
-const problem = (what: string, { type, message, reason, lastTransitionTime = '' }: Condition): Finding => ({
-  level: type === FIELDS_SUPPORTED ? 'warning' : 'problem',
-  what,
-  text: message || reason,
-  since: lastTransitionTime,
-})
+/** Several conditions and parents can report the same cause. It is listed once. */
+function findingsOf(what: string, conditions: readonly Condition[] = []): readonly Finding[] {
+  const failed = conditions.filter(({ type, status }) => (status === 'True') === NEGATIVE_TYPES.includes(type))
+  const findings = failed.map(({ type, message, reason, lastTransitionTime = '' }): Finding => {
+    const level = WARNING_TYPES.includes(type) ? 'warning' : 'problem'
+    return { level, what, text: message || reason, since: lastTransitionTime }
+  })
+  return findings.filter(({ text }, at) => findings.findIndex((other) => other.text === text) === at)
+}

@@ -7,12 +7,13 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
 import { namingOf } from '../definitions/naming.ts'
-import { GATEWAY_GROUP, type Gateway } from '../gateway-api/objects.ts'
-import type { Route } from '../gateway-api/route-objects.ts'
+import type { Gateway } from '../gateway-api/objects.ts'
+import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
+import { listGatewayApi } from './gateway-api-objects.ts'
 import { execInServer, type ServerExecTarget } from './server-exec.ts'
 
 const WHAT = 'namespace migration'
@@ -70,13 +71,9 @@ function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNam
 }
 
 async function gatewayApiObjects(className: string, tools: ClusterTools): Promise<Partial<MigrationObjects>> {
-  const [gateways, httpRoutes, tcpRoutes] = await Promise.all([
-    list<Gateway>(tools, `gateways.${GATEWAY_GROUP}`),
-    list<Route>(tools, `httproutes.${GATEWAY_GROUP}`),
-    // The TCPRoute CRD is optional.
-    tools
-      .get(['customresourcedefinition', `tcproutes.${GATEWAY_GROUP}`])
-      .then((crd) => (crd === undefined ? [] : list<Route>(tools, `tcproutes.${GATEWAY_GROUP}`))),
+  const [gateways = [], routes] = await Promise.all([
+    listGatewayApi<Gateway>(tools, 'gateways'),
+    Promise.all(ROUTE_KINDS.map((kind) => listGatewayApi<Route>(tools, routeResource(kind).plural))),
   ])
   const own = (kind: string, routes: readonly Route[]) =>
     routes
@@ -84,6 +81,6 @@ async function gatewayApiObjects(className: string, tools: ClusterTools): Promis
       .map((route) => ({ kind, route }))
   return {
     gateways: gateways.filter(({ spec }) => spec.gatewayClassName === className),
-    routes: [...own('HTTPRoute', httpRoutes), ...own('TCPRoute', tcpRoutes)],
+    routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
   }
 }

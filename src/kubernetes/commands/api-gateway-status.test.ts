@@ -1,0 +1,53 @@
+/**
+ * Tests what `hanse k8s status` reports about Gateway API objects and missing CRDs.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { kubernetesError } from '../errors.ts'
+import { condition } from '../gateway-api/objects.ts'
+import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { apiGatewayFindings } from './api-gateway-status.ts'
+
+async function linesFor(objects: Readonly<Record<string, readonly object[]>>): Promise<readonly string[]> {
+  const get = async <T>([resource = '']: readonly string[]) => {
+    const [plural = ''] = resource.split('.')
+    if (plural in objects) return { items: objects[plural] } as T
+    const reason = `error: the server doesn't have a resource type "${plural}"`
+    throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
+  }
+  const findings = await apiGatewayFindings({ apiGateways: { className: 'consul' } }, { get })
+  return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`)
+}
+
+test('missing CRDs are reported in one line, as a warning only if no gateway can work without them', async () => {
+  assert.match((await linesFor({})).join('\n'), /^warning Gateway API: no CRD is installed for Gateway, .*$/)
+  assert.deepEqual(await linesFor({ gateways: [], httproutes: [], tcproutes: [], backendtlspolicies: [] }), [
+    'ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute',
+  ])
+})
+
+test("the faults of every kind are reported once, without those of other controllers' objects", async () => {
+  const metadata = { name: 'a', namespace: 'shop' }
+  const entry = (type: string, is: boolean, controllerName = CONTROLLER_NAME) => ({
+    ...{ controllerName, conditions: [condition(type, is, 'Reason', `${type} is ${is}`)] },
+  })
+  const listeners = [
+    { name: 'b', ...entry('Conflicted', true) },
+    { name: 'c', ...entry('Conflicted', false) },
+  ]
+  const lines = await linesFor({
+    gateways: [{ metadata, spec: { gatewayClassName: 'consul' }, status: { addresses: [{ value: '10.0.0.1' }] } }],
+    listenersets: ['a', 'other'].map((name) => ({ metadata, spec: { parentRef: { name } }, status: { listeners } })),
+    httproutes: [{ metadata, status: { parents: [entry('PartiallyInvalid', true), entry('PartiallyInvalid', true)] } }],
+    grpcroutes: [{ metadata, status: { parents: [entry('Accepted', false, 'example.com/other')] } }],
+    tcproutes: [{ metadata, status: { parents: [entry('ResolvedRefs', false), entry('Accepted', true)] } }],
+    backendtlspolicies: [{ metadata, status: { ancestors: [entry('Accepted', false)] } }],
+  })
+  assert.deepEqual(lines, [
+    'ok Gateway shop/a: listening on 10.0.0.1',
+    'problem ListenerSet shop/a, listener b: Conflicted is true',
+    'problem HTTPRoute shop/a: PartiallyInvalid is true',
+    'problem TCPRoute shop/a: ResolvedRefs is false',
+    'problem BackendTLSPolicy shop/a: Accepted is false',
+  ])
+})
