@@ -2,7 +2,7 @@
  * Translates the rules of a route to a KubernetesRoute record, so that a fault affects only its own rule. No I/O.
  */
 import { GatewayRule, KubernetesRoute } from '#codec'
-import { kubernetesRouteProblem } from '#mesh'
+import { kubernetesRouteEnvoyProblem, kubernetesRouteProblem } from '#mesh'
 import { type Condition, condition, type RouteKind } from './objects.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
@@ -34,7 +34,9 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
   const problemOf = (part: Partial<KubernetesRoute>) => {
     const key = JSON.stringify(part)
     const record = { ...base, ...part }
-    const problem = before?.has(key) ? before.get(key) : kubernetesRouteProblem(record)
+    const problem = before?.has(key)
+      ? before.get(key)
+      : (kubernetesRouteProblem(record) ?? kubernetesRouteEnvoyProblem(record))
     results.set(key, problem)
     return problem
   }
