@@ -63,7 +63,11 @@ test('a Gateway serves the certificate from its Secret, and routes requests by i
       matches: [{ path: { type: 'PathPrefix', value: '/web' } }],
       backendRefs: [{ name: 'web', port: 80 }],
     }),
-    httpRoute('moved', { filters: [{ type: 'RequestRedirect', requestRedirect: { statusCode: 301 } }] }),
+    httpRoute('moved', {
+      matches: [{ path: { type: 'PathPrefix', value: '/moved' } }],
+      filters: [{ type: 'RequestRedirect', requestRedirect: { statusCode: 301 } }],
+    }),
+    httpRoute('pattern', { matches: [{ path: { type: 'RegularExpression', value: '/(?!admin)' } }] }),
   )
   await clusters.until(
     'the Gateway is there',
@@ -75,12 +79,13 @@ test('a Gateway serves the certificate from its Secret, and routes requests by i
   })
   await clusters.until('web answers', call('/web/cart'), (text) => text === '200\nweb in dc1')
   assert.match(clusters.sh(call('/website')), /^404\n/)
+  await clusters.until('the redirect is served', call('/moved'), (text) => text.startsWith('301'))
 })
 
 test('hanse k8s status reports a route that is not served, with the reason', () => {
   const status = clusters.sh('hanse k8s status -context dc1 || true')
   assert.match(status, /^ok +Gateway consul\/shop: listening on [\d.]+$/m)
-  assert.match(status, /^PROBLEM +HTTPRoute default\/moved: filter "RequestRedirect" is not supported$/m)
+  assert.match(status, /^PROBLEM +HTTPRoute default\/pattern: .*RE2/m)
 })
 
 test("neither a route nor a pod in another namespace can take over a team's service", async () => {

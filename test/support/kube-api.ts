@@ -31,6 +31,7 @@ export class KubeServer {
   /** All changes, for watches that start at an earlier resource version. */
   readonly #history: { readonly version: number; readonly path: string; readonly event: object }[] = []
   #version = 1
+  #unserved: readonly string[] = []
   #url = ''
   #caPem = ''
 
@@ -74,6 +75,12 @@ export class KubeServer {
     return stored
   }
 
+  /** Responds with 404 below these paths and ends their watches, as for a CRD or a version that is not installed. */
+  setUnserved(paths: readonly string[]): void {
+    this.#unserved = paths
+    for (const path of paths) this.#events.emit(`unserved ${path}`)
+  }
+
   /** Deletes an object and notifies watchers. */
   delete(path: string): void {
     const object = this.objects.get(path)
@@ -104,6 +111,7 @@ export class KubeServer {
     const end = (status: number, value: object) => response.writeHead(status).end(JSON.stringify(value))
     const { pathname: path, searchParams } = new URL(url, this.#url)
     const there = this.objects.get(path)
+    if (this.#unserved.some((each) => path.startsWith(each))) return void end(404, { message: 'there is none' })
     if (searchParams.has('watch')) return void this.#watch(path, Number(searchParams.get('resourceVersion')), response)
     if (method === 'GET' && there !== undefined) return void end(200, there)
     if (method === 'GET' && /s$/.test(path) && !/\/(?:leases|events|secrets)\/./.test(path)) {
@@ -139,6 +147,7 @@ export class KubeServer {
     response.writeHead(200).flushHeaders()
     for (const change of this.#history) if (change.version > since) tell(change.path, change.event)
     this.#events.on('change', tell)
+    this.#events.once(`unserved ${path}`, () => response.end())
     response.on('close', () => this.#events.off('change', tell))
   }
 }

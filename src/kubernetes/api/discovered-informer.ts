@@ -13,6 +13,7 @@ const POLL_MS = 5_000
 export interface DiscoveredInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
   /** The API versions that the caller can read, the preferred one first. By default, that of the resource. */
   readonly versions?: readonly string[]
+  readonly pollMs?: number
 }
 
 export class DiscoveredInformer<T extends KubeObject> {
@@ -54,7 +55,7 @@ export class DiscoveredInformer<T extends KubeObject> {
 
   async #follow(): Promise<void> {
     const { clock, log, signal } = this.#dependencies
-    const { resource, versions = [resource.version], onChange } = this.#options
+    const { resource, versions = [resource.version], pollMs = POLL_MS, onChange } = this.#options
     while (!signal.aborted) {
       const before = this.#served
       for (const version of versions) {
@@ -69,7 +70,7 @@ export class DiscoveredInformer<T extends KubeObject> {
         this.#known.resolve()
         onChange()
       }
-      await sleep(clock, this.#isMissing ? POLL_MS : POLL_MS / 10, signal)
+      await sleep(clock, this.#isMissing ? pollMs : pollMs / 10, signal)
     }
   }
 
