@@ -113,7 +113,8 @@ export class GatewayApiEntries {
     this.#own = own
     // Delete in reverse order, so that an entry outlives the entries that reference it.
     for (const [key, entry] of [...held].reverse()) {
-      if (!foreign.has(key) && !wanted.has(key)) await removeEntry(entry, place, client).catch(note)
+      if (!foreign.has(key) && !wanted.has(key))
+        await removeEntry(entry, place, client).then(() => own.delete(key), note)
     }
     if (failures.length > 0) throw failures[0]
   }
