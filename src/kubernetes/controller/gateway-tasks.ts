@@ -21,7 +21,7 @@ import {
 import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
-import type { EdgeGateway } from './settings.ts'
+import { type EdgeGateway, isInvited } from './settings.ts'
 import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
 const SECOND_MS = 1_000
@@ -216,6 +216,8 @@ export class GatewayTasks {
     const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
     const statuses = start('the status of routes', () => gateways.updateRouteStatus())
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
+      // The primary lets no invited datacenter write these kinds. Its gateways need only the records.
+      if (isInvited(this.#tasks.settings)) return
       await this.#apiGatewaysKnown.promise
       const { client, place } = await this.#tasks.entryWriter()
       await gateways.write(client, place)
