@@ -147,6 +147,7 @@ function stateOf(given: object) {
     Servers: null,
     Services: null,
     KubernetesServices: null,
+    ServiceExports: null,
     CreateIndex: 0,
     ModifyIndex: 0,
   }

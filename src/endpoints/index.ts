@@ -37,6 +37,7 @@ export {
   type Registration,
   requireServiceWrite,
 } from './catalog/registration-acl.ts'
+export { clusterSetService, clusterSetServices, deleteStateRetainingExports } from './catalog/service-imports.ts'
 export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { usageOf } from './catalog/usage.ts'

@@ -68,6 +68,16 @@ export {
   matchIntentions,
 } from './intentions/view.ts'
 export * from './kubernetes-services.ts'
+export {
+  CLUSTER_SET_DOMAIN,
+  clusterSetAddressName,
+  exportIdOf,
+  isEndpointAddress,
+  isExportId,
+  SERVICE_EXPORT_LIMITS,
+  serviceExportProblem,
+} from './multi-cluster/exports.ts'
+export { mergeExports, type SourcedExport } from './multi-cluster/merge.ts'
 export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,

@@ -9,6 +9,7 @@ import { configEntryReads } from './config-entry-accessors.ts'
 import { gatewayApiReads } from './gateway-api-accessors.ts'
 import { kubernetesServiceReads } from './kubernetes-service-accessors.ts'
 import { kvReads } from './kv-accessors.ts'
+import { multiClusterReads } from './multi-cluster-accessors.ts'
 import { operatorReads } from './operator-accessors.ts'
 import { preparedQueryReads } from './prepared-query-accessors.ts'
 import { sessionReads } from './session-accessors.ts'
@@ -29,5 +30,6 @@ export function createReads(source: ReadSource): ReadTx {
     ...preparedQueryReads(source),
     ...kubernetesServiceReads(source),
     ...gatewayApiReads(source),
+    ...multiClusterReads(source),
   }
 }

@@ -5,6 +5,7 @@
  * batch is applied in one pass that collects the changed topics, and watches fire afterwards.
  */
 import type {
+  AbsentExports,
   ACLAuthMethod,
   ACLBindingRule,
   ACLPolicy,
@@ -24,11 +25,13 @@ import type {
   KubernetesRoute,
   KubernetesService,
   MemberReport,
+  MultiClusterSettings,
   Node,
   NodeCoordinate,
   NodeService,
   PreparedQuery,
   ReplicationTerm,
+  ServiceExport,
   ServiceVirtualIp,
   Session,
   TrustSecret,
@@ -58,6 +61,7 @@ import { kubernetesGatewaysTable, kubernetesRoutesTable } from './gateway-api-de
 import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
 import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
+import { absentExportsTable, multiClusterSettingsTable, serviceExportsTable } from './multi-cluster-declarations.ts'
 import {
   autopilotTable,
   federationStatesTable,
@@ -140,6 +144,9 @@ export class Tables {
   readonly kubernetesServices: Table<KubernetesService>
   readonly kubernetesGateways: Table<KubernetesGateway>
   readonly kubernetesRoutes: Table<KubernetesRoute>
+  readonly multiClusterSettings: Table<MultiClusterSettings>
+  readonly serviceExports: Table<ServiceExport>
+  readonly absentExports: Table<AbsentExports>
   readonly federationTrust: Table<FederationTrust>
   readonly memberReports: Table<MemberReport>
   readonly trustSecrets: Table<TrustSecret>
@@ -180,6 +187,9 @@ export class Tables {
     this.kubernetesServices = this.#add(kubernetesServicesTable)
     this.kubernetesGateways = this.#add(kubernetesGatewaysTable)
     this.kubernetesRoutes = this.#add(kubernetesRoutesTable)
+    this.multiClusterSettings = this.#add(multiClusterSettingsTable)
+    this.serviceExports = this.#add(serviceExportsTable)
+    this.absentExports = this.#add(absentExportsTable)
     this.federationTrust = this.#add(federationTrustTable)
     this.memberReports = this.#add(memberReportsTable)
     this.trustSecrets = this.#add(trustSecretsTable)

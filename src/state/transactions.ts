@@ -12,6 +12,7 @@ import type { ConfigEntryReads, ConfigEntryWrites } from './config-entry-accesso
 import type { GatewayApiReads, GatewayApiWrites } from './gateway-api-accessors.ts'
 import type { KubernetesServiceReads, KubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import type { KvReads, KvWrites } from './kv-accessors.ts'
+import type { MultiClusterReads, MultiClusterWrites } from './multi-cluster-accessors.ts'
 import type { OperatorReads, OperatorWrites } from './operator-accessors.ts'
 import type { PreparedQueryReads, PreparedQueryWrites } from './prepared-query-accessors.ts'
 import type { SessionReads, SessionWrites } from './session-accessors.ts'
@@ -38,6 +39,7 @@ export interface ReadTx
     SessionReads,
     KubernetesServiceReads,
     GatewayApiReads,
+    MultiClusterReads,
     PreparedQueryReads {}
 
 /**
@@ -59,6 +61,7 @@ export interface WriteTx
     SessionWrites,
     KubernetesServiceWrites,
     GatewayApiWrites,
+    MultiClusterWrites,
     PreparedQueryWrites {
   /**
    * The provisional index of the records that this transaction writes. The final index is the `index` of

@@ -138,6 +138,7 @@ test('a write fires only the affected watches', () =>
             Servers: null,
             Services: null,
             KubernetesServices: null,
+            ServiceExports: null,
             CreateIndex: 0,
             ModifyIndex: 0,
           }),

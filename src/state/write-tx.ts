@@ -8,6 +8,7 @@ import { configEntryWrites } from './config-entry-accessors.ts'
 import { gatewayApiWrites } from './gateway-api-accessors.ts'
 import { kubernetesServiceWrites } from './kubernetes-service-accessors.ts'
 import { kvWrites } from './kv-accessors.ts'
+import { multiClusterWrites } from './multi-cluster-accessors.ts'
 import { operatorWrites } from './operator-accessors.ts'
 import type { WritePlan } from './plan.ts'
 import { preparedQueryWrites } from './prepared-query-accessors.ts'
@@ -30,6 +31,7 @@ export function createWrites(plan: WritePlan): WriteTx {
     ...preparedQueryWrites(plan),
     ...kubernetesServiceWrites(plan),
     ...gatewayApiWrites(plan),
+    ...multiClusterWrites(plan),
     get pendingIndex() {
       return plan.pendingIndex
     },

@@ -7,6 +7,7 @@ import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wi
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { FederatedKubernetesService } from './kubernetes-service.ts'
+import { ServiceExport } from './multi-cluster.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
 export const ReportingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
@@ -32,6 +33,8 @@ export const FederationState = struct('FederationState', {
    * named ports, because an earlier release would take the pods for services and send all ports to one.
    */
   KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
+  /** Hanse extension: the Services that the datacenter exports with Multi-Cluster Services. */
+  ServiceExports: wireOnly(wireOmitEmpty(list(ServiceExport))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>

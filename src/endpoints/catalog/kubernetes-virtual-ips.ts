@@ -4,7 +4,14 @@
  */
 import { foldCase } from '#base'
 import { type FederationState, KubernetesService } from '#codec'
-import { kubernetesServiceProblem, parseUpstreamId, serviceHostName, servicePortName, splitQualifiedName } from '#mesh'
+import {
+  CLUSTER_SET_DOMAIN,
+  kubernetesServiceProblem,
+  parseUpstreamId,
+  serviceHostName,
+  servicePortName,
+  splitQualifiedName,
+} from '#mesh'
 import type { ReadTx } from '#state'
 
 /** Maximum pods with a virtual IP in one datacenter. Each is a cluster in every sidecar that may call its service. */
@@ -23,6 +30,9 @@ export const recordOfVirtualIps = (records: readonly KubernetesService[] | undef
 /** Returns this datacenter's records by case-folded service name. */
 export const recordsByService = (tx: ReadTx): ReadonlyMap<string, readonly KubernetesService[]> =>
   Map.groupBy(tx.kubernetesServices.all(), ({ Service }) => foldCase(Service))
+
+/** Whether a virtual IP's name is that of a ServiceImport. */
+export const isImportAddress = (name: string): boolean => parseUpstreamId(name, '').datacenter === CLUSTER_SET_DOMAIN
 
 /** Returns the upstream IDs of a record's named ports. */
 export const portNamesOf = ({ Service, Ports }: KubernetesService): readonly string[] =>
@@ -90,7 +100,7 @@ export function remoteServicesOf(state: FederationState): ReadonlyMap<string, st
 }
 
 /**
- * Delays the release of the virtual IPs of Kubernetes Services and their pods. Otherwise the restart of a single pod
+ * Delays the release of the virtual IPs of Kubernetes Services, their pods and imports. Otherwise the restart of a pod
  * would free an address that clients have cached, and the next allocation would give it to another service.
  *
  * The times are in the leader's memory. A new leader starts every delay again.
@@ -114,6 +124,7 @@ export class VirtualIpRetention {
     nowMs: number,
   ): ReadonlySet<string> {
     const candidates = unused.filter((name) => {
+      if (isImportAddress(name)) return true
       const { service, port } = parseUpstreamId(name, '')
       return port === '' && records.has(service) && !this.#withoutInstances.has(name)
     })

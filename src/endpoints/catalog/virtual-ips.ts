@@ -9,13 +9,14 @@
 import { type Clock, foldCase, isWildcardName, type Logger, type Metrics, messageOf, type Timer } from '#base'
 import { activeMembers } from '#ca'
 import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
-import { namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
+import { CLUSTER_SET_DOMAIN, namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { callOperation } from '../operation.ts'
 import { gatewayLinks } from './gateway-links.ts'
 import {
   hostNamesOf,
+  isImportAddress,
   MAX_HOST_IPS,
   MAX_HOST_IPS_PER_NAMESPACE,
   portNamesOf,
@@ -25,6 +26,7 @@ import {
   remoteServicesOf,
   VirtualIpRetention,
 } from './kubernetes-virtual-ips.ts'
+import { importAddressNames, isObsolete } from './service-imports.ts'
 import { logicalServiceName } from './service-topology.ts'
 import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
 
@@ -63,6 +65,8 @@ interface PendingChanges {
   readonly unused: readonly string[]
   /** Instances whose virtual IP tags are out of date. */
   readonly staleTags: readonly ServiceInstance[]
+  /** Datacenters whose retained exports no longer count. */
+  readonly obsoleteExports: readonly string[]
   /** Namespaces with pods that get no virtual IP because of a limit. */
   readonly overLimit: readonly string[]
 }
@@ -83,11 +87,12 @@ function pendingChanges(tx: ReadTx, datacenter: string, retention: Retention): P
   const staleTags = tx.services.ofMesh().some(hasStaleTags)
     ? tx.services.all().filter(({ service }) => hasStaleTags(service))
     : []
-  return { missing: [...wanted.values()], unused, staleTags, overLimit }
+  const obsoleteExports = tx.absentExports().flatMap((each) => (isObsolete(tx, each) ? [each.Datacenter] : []))
+  return { missing: [...wanted.values()], unused, staleTags, obsoleteExports, overLimit }
 }
 
-const hasChanges = ({ missing, unused, staleTags }: PendingChanges): boolean =>
-  missing.length + unused.length + staleTags.length > 0
+const hasChanges = ({ missing, unused, staleTags, obsoleteExports }: PendingChanges): boolean =>
+  missing.length + unused.length + staleTags.length + obsoleteExports.length > 0
 
 /** Returns the names that need or keep a virtual IP, keyed by their case-folded form, like `held`. */
 function namesWithAddresses(
@@ -108,6 +113,7 @@ function namesWithAddresses(
   want(configured)
   for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
   want(namesOfAbsentMembers(tx, held))
+  want(importAddressNames(tx, here))
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
   const records = recordsByService(tx)
@@ -117,7 +123,8 @@ function namesWithAddresses(
     ),
   )
   const unused = [...held.keys()].filter(
-    (key) => !wanted.has(key) && !listed.has(key) && parseUpstreamId(key, '').datacenter === '',
+    (key) =>
+      !wanted.has(key) && !listed.has(key) && ['', CLUSTER_SET_DOMAIN].includes(parseUpstreamId(key, '').datacenter),
   )
   const kept = retained.update(unused, withoutInstances, records, nowMs)
   // A record counts only while the mesh knows its service.
@@ -127,7 +134,7 @@ function namesWithAddresses(
     known.flatMap((own) => recordOfVirtualIps(own) ?? []),
     (name) => held.has(foldCase(name)),
   )
-  want([...kept].filter((key) => isKnown(parseUpstreamId(key, '').service)))
+  want([...kept].filter((key) => isImportAddress(key) || isKnown(parseUpstreamId(key, '').service)))
   want([...known.flat().flatMap(portNamesOf), ...hosts.names])
   return { wanted, overLimit: hosts.overLimit }
 }
@@ -193,6 +200,8 @@ async function applyPendingChanges(state: State, retention: Retention): Promise<
   if (!hasChanges(due)) return { watch, overLimit: due.overLimit }
   await state.write((tx) => {
     for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
+    for (const each of due.obsoleteExports.length === 0 ? [] : tx.absentExports())
+      if (isObsolete(tx, each)) tx.deleteAbsentExports(each.Datacenter)
     // A registration may have allocated the address in the meantime.
     const missing = due.missing.slice(0, BATCH_SIZE).filter((name) => tx.virtualAddresses.get(name) === undefined)
     allocate(tx, missing)

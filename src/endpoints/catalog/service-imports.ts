@@ -1,0 +1,168 @@
+/**
+ * The imports of this datacenter: its own exports, merged with those in the federation states of the others. Imports
+ * are derived on each read and never stored. A datacenter that does not take part has none.
+ */
+import { foldCase } from '#base'
+import { activeMember } from '#ca'
+import {
+  AbsentExports,
+  type ClusterSetExporter,
+  ClusterSetService,
+  type ExportedPort,
+  type ServiceExport,
+  type ServiceImport,
+} from '#codec'
+import {
+  clusterSetAddressName,
+  exportIdOf,
+  isExportId,
+  mergeExports,
+  qualifiedName,
+  SERVICE_EXPORT_LIMITS,
+  type SourcedExport,
+  serviceExportProblem,
+  splitQualifiedName,
+} from '#mesh'
+import type { ReadTx, WriteTx } from '#state'
+import { recordOfVirtualIps, remoteRecordsOf } from './kubernetes-virtual-ips.ts'
+
+type ExportsById = ReadonlyMap<string, ServiceExport>
+
+const NONE: ExportsById = new Map()
+const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
+
+/** Indexes the exports of another datacenter. It may be hostile, so invalid and excess records are skipped. */
+export function validExportsOf(published: readonly ServiceExport[] | null): ExportsById {
+  if (published === null) return NONE
+  const known = validated.get(published)
+  if (known !== undefined) return known
+  const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => !serviceExportProblem(each))
+  const byId = new Map(valid.map((record) => [exportIdOf(record), record]))
+  validated.set(published, byId)
+  return byId
+}
+
+/** Whether retained exports no longer count, because their datacenter is back or has been evicted. */
+export const isObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentExports): boolean =>
+  tx.federationStates.get(Datacenter) !== undefined || activeMember(tx.federationTrust(), Datacenter)?.ID !== MemberID
+
+/**
+ * Deletes a federation state, but retains its exports while the datacenter is a member. Otherwise a restart of its
+ * servers would delete its imports everywhere, and change the outcome of conflicts.
+ *
+ * @returns whether the state existed
+ */
+export function deleteStateRetainingExports(tx: WriteTx, datacenter: string): boolean {
+  const state = tx.federationStates.get(datacenter)
+  if (state === undefined) return false
+  const member = activeMember(tx.federationTrust(), datacenter)
+  const Exports = Array.from(validExportsOf(state.ServiceExports).values(), (each) => ({ ...each, Slices: null }))
+  if (member === undefined || Exports.length === 0) tx.deleteAbsentExports(datacenter)
+  else tx.putAbsentExports(AbsentExports.of({ Datacenter: datacenter, MemberID: member.ID, Exports }))
+  return tx.deleteFederationState(datacenter)
+}
+
+function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
+  const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
+  const absent = tx
+    .absentExports()
+    .flatMap((each) => (isObsolete(tx, each) ? [] : [[each.Datacenter, each.Exports] as const]))
+  return [...present, ...absent].flatMap(([name, exports]) => (name === here ? [] : [[name, validExportsOf(exports)]]))
+}
+
+/** Returns the exports of all datacenters, grouped by Service and sorted by ID. */
+function allExports(tx: ReadTx, here: string): readonly (readonly SourcedExport[])[] {
+  if (!tx.isMultiClusterEnabled()) return []
+  const all = [
+    ...tx.serviceExports.all().map((record) => ({ datacenter: here, record })),
+    ...remoteExports(tx, here).flatMap(([datacenter, byId]) =>
+      Array.from(byId.values(), (record) => ({ datacenter, record })),
+    ),
+  ]
+  const groups = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
+  return groups.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group)
+}
+
+function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedExport[] {
+  const { namespace, name } = splitQualifiedName(foldCase(service))
+  const id = exportIdOf({ Namespace: namespace, Name: name })
+  if (!tx.isMultiClusterEnabled() || !isExportId(id)) return []
+  const found = remoteExports(tx, here).map(([datacenter, byId]) => [datacenter, byId.get(id)] as const)
+  return [[here, tx.serviceExports.get(id)] as const, ...found].flatMap(([datacenter, record]) =>
+    record === undefined ? [] : [{ datacenter, record }],
+  )
+}
+
+const serviceOf = ({ Namespace, Name }: ServiceImport): string => qualifiedName(Namespace, Name)
+
+function importOf(tx: ReadTx, exports: readonly SourcedExport[]): ServiceImport | undefined {
+  const merged = mergeExports(exports)
+  if (merged === undefined || merged.Headless) return merged
+  return { ...merged, Address: tx.virtualAddresses.get(clusterSetAddressName(serviceOf(merged)))?.Address ?? '' }
+}
+
+/** Returns all imports of the datacenter `here`, sorted by namespace and name. */
+export const serviceImports = (tx: ReadTx, here: string): readonly ServiceImport[] =>
+  allExports(tx, here).flatMap((exports) => importOf(tx, exports) ?? [])
+
+/** Returns the import of a mesh service, such as `shop_api`. */
+export const serviceImport = (tx: ReadTx, here: string, service: string): ServiceImport | undefined =>
+  importOf(tx, exportsOf(tx, here, service))
+
+/** Returns the names of the virtual IPs that the imports need. */
+export const importAddressNames = (tx: ReadTx, here: string): readonly string[] =>
+  allExports(tx, here).flatMap((exports) => {
+    const merged = mergeExports(exports)
+    return merged === undefined || merged.Headless ? [] : [clusterSetAddressName(serviceOf(merged))]
+  })
+
+const tcpPortsOf = (ports: readonly ExportedPort[] | null): readonly ExportedPort[] =>
+  (ports ?? []).filter(({ Protocol }) => Protocol === 'TCP')
+
+/** Joins an export with its datacenter's KubernetesService record, which names the ports of the sidecars. */
+function exporterOf(tx: ReadTx, here: string, source: SourcedExport, ports: readonly number[]): ClusterSetExporter {
+  const { datacenter, record } = source
+  const service = qualifiedName(record.Namespace, record.Name)
+  const state = datacenter === here ? undefined : tx.federationStates.get(datacenter)
+  const known =
+    datacenter === here
+      ? recordOfVirtualIps(tx.kubernetesServices.ofService(service))
+      : state && remoteRecordsOf(state).get(service)
+  const Ports = tcpPortsOf(record.Ports).flatMap(({ Name, Port }) => {
+    // The record of a headless Service lists the pods' ports instead of the Service's.
+    const targets = record.Headless ? (record.Slices ?? []).flatMap((slice) => tcpPortsOf(slice.Ports)) : []
+    const listed = targets.find((each) => each.Name === Name)?.Port ?? Port
+    const route = known?.Ports?.find((each) => each.Port === listed)
+    return route !== undefined && ports.includes(Port) ? [{ ...route, Port }] : []
+  })
+  return { Datacenter: datacenter, Ports }
+}
+
+function clusterSetServiceOf(
+  tx: ReadTx,
+  here: string,
+  exports: readonly SourcedExport[],
+): ClusterSetService | undefined {
+  const merged = importOf(tx, exports)
+  if (merged === undefined) return undefined
+  const Ports = tcpPortsOf(merged.Ports).map(({ Port }) => Port)
+  return ClusterSetService.of({
+    Service: serviceOf(merged),
+    Address: merged.Address,
+    Ports,
+    SessionAffinity: merged.SessionAffinitySeconds > 0,
+    TrafficDistribution: merged.TrafficDistribution,
+    Exporters: exports
+      .map((source) => exporterOf(tx, here, source, Ports))
+      .filter((exporter) => exporter.Ports?.length)
+      .sort((a, b) => (a.Datacenter < b.Datacenter ? -1 : 1)),
+  })
+}
+
+/** Returns what proxies need to know about each import of the datacenter `here`, including the headless ones. */
+export const clusterSetServices = (tx: ReadTx, here: string): readonly ClusterSetService[] =>
+  allExports(tx, here).flatMap((exports) => clusterSetServiceOf(tx, here, exports) ?? [])
+
+/** Returns what proxies need to know about the import of one mesh service; undefined if nobody exports it. */
+export const clusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>
+  clusterSetServiceOf(tx, here, exportsOf(tx, here, service))

@@ -1,0 +1,156 @@
+/**
+ * The names, limits and validation of exports. The same rules apply to the records of this datacenter's controller and
+ * to those of other datacenters, whose text ends up in DNS answers and Kubernetes objects.
+ */
+import { hash } from 'node:crypto'
+import { ipToBytes } from '#base'
+import { type ExportedPort, type ExportedSlice, encode, ServiceExport } from '#codec'
+import { isPortName as isLabel } from '../named-ports.ts'
+import { upstreamId } from '../names.ts'
+
+/** The DNS domain of imports. It cannot be a datacenter's name, so it also marks the virtual IPs of imports. */
+export const CLUSTER_SET_DOMAIN = 'clusterset.local'
+
+/** The limits on the exports of one datacenter. */
+export const SERVICE_EXPORT_LIMITS = {
+  /** Puts and deletes in one request. */
+  operations: 64,
+  /** Encoded size of the puts of one request. */
+  requestBytes: 256 * 1024,
+  exports: 2_000,
+  exportsPerNamespace: 500,
+  ports: 100,
+  /** Groups of endpoints with the same IP family and ports. */
+  slices: 8,
+  /** Endpoints of one export. An EndpointSlice holds up to 1,000. */
+  endpoints: 500,
+  /** Characters in the keys and values of one export's labels and annotations. */
+  metadataCharacters: 8_192,
+  /** Encoded size of one export. */
+  bytes: 128 * 1024,
+} as const
+
+/** The longest `timeoutSeconds` of a session affinity that Kubernetes accepts. */
+const MAX_AFFINITY_SECONDS = 86_400
+const LABEL_VALUE = /^(?:[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?)?$/
+const IP_FAMILIES: readonly string[] = ['IPv4', 'IPv6']
+
+/** Returns the ID of an export or import. */
+export const exportIdOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
+  `${Namespace}/${Name}`
+
+/** Whether a string is the `namespace/name` of a Service. */
+export const isExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
+
+/** Returns the name under which the virtual IP of a mesh service's import is stored. */
+export const clusterSetAddressName = (service: string): string => upstreamId(service, CLUSTER_SET_DOMAIN, '')
+
+/** Returns a datacenter's name as a DNS label. The digest keeps `a_b` apart from `a-b`. */
+export function clusterIdOf(datacenter: string): string {
+  if (isLabel(datacenter)) return datacenter
+  const readable = datacenter.replace(/[^a-z0-9]+/g, '-').replace(/^-/, '')
+  return `${readable.slice(0, 46)}-${hash('sha256', datacenter).slice(0, 16)}`.replace(/^-/, '')
+}
+
+const quoted = (text: string): string => JSON.stringify(text.slice(0, 100))
+
+/** Whether a string is a valid key of a label: a name with an optional DNS prefix. */
+function isQualifiedKey(key: string): boolean {
+  const [name = '', prefix, ...rest] = key.split('/').reverse()
+  const hasValidPrefix = prefix === undefined || (prefix.length <= 253 && prefix.split('.').every(isLabel))
+  return rest.length === 0 && hasValidPrefix && name !== '' && LABEL_VALUE.test(name)
+}
+
+/** Whether Kubernetes accepts an address as an endpoint: it is not unspecified, loopback, link-local or multicast. */
+export function isEndpointAddress(address: string, family: string): boolean {
+  const bytes = address.includes('%') ? undefined : ipToBytes(address)
+  if (bytes === undefined || bytes.length !== (family === 'IPv4' ? 4 : 16)) return false
+  const [first = 0, second = 0] = bytes
+  // From 224 on, IPv4 has only multicast addresses and the range of the virtual IPs.
+  if (family === 'IPv4') return first !== 0 && first !== 127 && first < 224 && !(first === 169 && second === 254)
+  return first !== 0 && first !== 0xff && !(first === 0xfe && (second & 0xc0) === 0x80)
+}
+
+function firstProblem<T>(items: readonly T[] | null, problemOf: (item: T) => string | undefined): string | undefined {
+  for (const item of items ?? []) {
+    const problem = problemOf(item)
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+const countProblem = (what: string, count: number, limit: number): string | undefined =>
+  count > limit ? `it has ${count} ${what}; the limit is ${limit}` : undefined
+
+function portsProblem(ports: readonly ExportedPort[] | null): string | undefined {
+  const names = new Set<string>()
+  return (
+    countProblem('ports', ports?.length ?? 0, SERVICE_EXPORT_LIMITS.ports) ??
+    firstProblem(ports, ({ Name, Protocol, Port, AppProtocol }) => {
+      if (Name !== '' && !isLabel(Name)) return `the port name ${quoted(Name)} is not a DNS label`
+      if (names.has(Name)) return `two ports have the name ${quoted(Name)}`
+      names.add(Name)
+      if (Port < 1 || Port > 65_535) return `the port ${Port} is not between 1 and 65535`
+      if (!['TCP', 'UDP', 'SCTP'].includes(Protocol)) return `the protocol ${quoted(Protocol)} is not TCP, UDP or SCTP`
+      if (AppProtocol !== '' && !isQualifiedKey(AppProtocol)) return `the appProtocol ${quoted(AppProtocol)} is invalid`
+      return undefined
+    })
+  )
+}
+
+function sliceProblem({ AddressType, Ports, Endpoints }: ExportedSlice): string | undefined {
+  if (!IP_FAMILIES.includes(AddressType)) return `the address type ${quoted(AddressType)} is not IPv4 or IPv6`
+  return (
+    portsProblem(Ports) ??
+    firstProblem(Endpoints, ({ Address, Hostname, Zone }) => {
+      if (!isEndpointAddress(Address, AddressType)) return `${quoted(Address)} cannot be an ${AddressType} endpoint`
+      if (Hostname !== '' && !isLabel(Hostname)) return `the host name ${quoted(Hostname)} is not a DNS label`
+      return LABEL_VALUE.test(Zone) ? undefined : `the zone ${quoted(Zone)} is not a label value`
+    })
+  )
+}
+
+function metadataProblem({ Labels, Annotations }: ServiceExport): string | undefined {
+  const [labels, annotations] = [Object.entries(Labels ?? {}), Object.entries(Annotations ?? {})]
+  const characters = [...labels, ...annotations].reduce((sum, [key, value]) => sum + key.length + value.length, 0)
+  return (
+    countProblem('characters in labels and annotations', characters, SERVICE_EXPORT_LIMITS.metadataCharacters) ??
+    firstProblem([...labels, ...annotations], ([key]) =>
+      isQualifiedKey(key) ? undefined : `${quoted(key)} is not a valid key of a label or annotation`,
+    ) ??
+    firstProblem(labels, ([key, value]) =>
+      LABEL_VALUE.test(value) ? undefined : `the label ${quoted(key)} has an invalid value`,
+    )
+  )
+}
+
+function propertiesProblem(record: ServiceExport): string | undefined {
+  const { CreatedAt, SessionAffinitySeconds: seconds, InternalTrafficPolicy: policy, TrafficDistribution } = record
+  const families = record.IPFamilies ?? []
+  if (CreatedAt < 0) return 'its creation time is negative'
+  if (families.length !== IP_FAMILIES.filter((family) => families.includes(family)).length)
+    return 'its IP families are not IPv4, IPv6 or both'
+  if (seconds < 0 || seconds > MAX_AFFINITY_SECONDS)
+    return `its session affinity is not between 0 and ${MAX_AFFINITY_SECONDS} seconds`
+  if (!['', 'Cluster', 'Local'].includes(policy)) return `the internalTrafficPolicy ${quoted(policy)} is unknown`
+  if (TrafficDistribution !== '' && !isQualifiedKey(TrafficDistribution))
+    return `the trafficDistribution ${quoted(TrafficDistribution)} is invalid`
+  return undefined
+}
+
+/** Returns the first reason why an export is invalid, or undefined if it is valid. */
+export function serviceExportProblem(record: ServiceExport): string | undefined {
+  const limits = SERVICE_EXPORT_LIMITS
+  const slices = record.Slices ?? []
+  const endpoints = slices.reduce((sum, { Endpoints }) => sum + (Endpoints?.length ?? 0), 0)
+  return (
+    (isExportId(exportIdOf(record)) ? undefined : 'its namespace and name are not both DNS labels') ??
+    propertiesProblem(record) ??
+    portsProblem(record.Ports) ??
+    metadataProblem(record) ??
+    countProblem('groups of endpoints', slices.length, limits.slices) ??
+    countProblem('endpoints', endpoints, limits.endpoints) ??
+    firstProblem(slices, sliceProblem) ??
+    countProblem('bytes', encode(ServiceExport, record).length, limits.bytes)
+  )
+}

@@ -1,0 +1,36 @@
+/**
+ * Declares the tables of Multi-Cluster Services.
+ *
+ * The tables need no schema version: servers of earlier releases ignore the keys of a table that they do not know, and
+ * keep them in their snapshots.
+ */
+import { AbsentExports, MultiClusterSettings, ServiceExport } from '#codec'
+import { joinKey } from './keys.ts'
+import type { TableDeclaration } from './table.ts'
+
+const SINGLETON_KEY = 'only'
+
+export const multiClusterSettingsKey: string = joinKey('multi-cluster-settings', SINGLETON_KEY)
+export const serviceExportKey = (id: string): string => joinKey('service-exports', id)
+export const absentExportsKey = (datacenter: string): string => joinKey('absent-exports', datacenter)
+
+export const multiClusterSettingsTable: TableDeclaration<MultiClusterSettings> = {
+  name: 'multi-cluster-settings',
+  schema: MultiClusterSettings,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
+  indexes: {},
+}
+
+export const serviceExportsTable: TableDeclaration<ServiceExport> = {
+  name: 'service-exports',
+  schema: ServiceExport,
+  matchesKey: ({ Namespace, Name }, key) => `${Namespace}/${Name}` === key,
+  indexes: {},
+}
+
+export const absentExportsTable: TableDeclaration<AbsentExports> = {
+  name: 'absent-exports',
+  schema: AbsentExports,
+  matchesKey: ({ Datacenter }, key) => Datacenter === key,
+  indexes: {},
+}
