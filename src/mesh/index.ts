@@ -132,7 +132,12 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './proxy-config/endpoints.ts'
 export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
-export { explicitServicePort, type ImplicitRoute, implicitRoutes } from './proxy-config/implicit-routes.ts'
+export {
+  clusterSetRoutes,
+  explicitServicePort,
+  type ImplicitRoute,
+  implicitRoutes,
+} from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-ports.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { ALIAS_SOURCE_DESCRIPTION, intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'

@@ -10,7 +10,7 @@
  */
 import { trustDomainOf } from '#ca'
 import type { Mesh, ServiceConfigResponse } from '#codec'
-import { entrySource, gatewayLinks } from '#endpoints'
+import { clusterSetService, entrySource, gatewayLinks } from '#endpoints'
 import {
   apiGatewayListeners,
   apiGatewayPlan,
@@ -88,7 +88,8 @@ function planOf(
     if (!gateway || hasForeignGatewayEntry(entries, name, context.datacenter)) {
       return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entries, name) })
     }
-    const [routes, resolve] = [tx.kubernetesRoutes.ofGateway(name), routeTargetResolver(context, tx)]
+    const routes = tx.kubernetesRoutes.ofGateway(name)
+    const resolve = routeTargetResolver(context, tx, (service) => clusterSetService(tx, context.datacenter, service))
     return kubernetesGatewayPlan({ ...context, gateway, routes, entries, resolve })
   }
   const links = gatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)

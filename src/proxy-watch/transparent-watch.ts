@@ -8,6 +8,7 @@
 import { type IndexedVirtualUpstreams, ServiceSpecificRequest } from '#codec'
 import { catalog } from '#endpoints'
 import {
+  clusterSetRoutes,
   type ImplicitRoute,
   implicitRoutes,
   implicitUpstreamQuery,
@@ -50,15 +51,18 @@ export class TransparentWatch {
     const ServiceName = proxy.Proxy.DestinationServiceName
     this.#called.keepOnly([ServiceName])
     const follow = () => this.#factory.read(catalog.virtualUpstreams, ServiceSpecificRequest.of({ ServiceName }))
-    const { Upstreams } = await this.#called.of(ServiceName, follow).get()
-    const routes = this.#routes.get([Upstreams], () =>
-      (Upstreams ?? []).flatMap((called) => implicitRoutes(called, datacenter)),
-    )
+    const { Upstreams, ClusterSets } = await this.#called.of(ServiceName, follow).get()
+    const routes = this.#routes.get([Upstreams, ClusterSets], () => [
+      ...(Upstreams ?? []).flatMap((called) => implicitRoutes(called, datacenter)),
+      ...(ClusterSets ?? []).flatMap(clusterSetRoutes),
+    ])
     this.#queries.keepOnly(routes.map(({ id }) => id))
     const queries = routes.map((route) =>
       this.#queries
         .of(route.id, () => new Memo())
-        .get([trustDomain, proxy, defaults, route.called.MeshGateway], () => implicitUpstreamQuery(context, route)),
+        .get([trustDomain, proxy, defaults, route.called.MeshGateway, JSON.stringify(route.clusterSet)], () =>
+          implicitUpstreamQuery(context, route),
+        ),
     )
     return { routes, queries }
   }

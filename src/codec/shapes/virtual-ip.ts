@@ -6,6 +6,7 @@ import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { DestinationConfig } from './config-entries-defaults.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'
 import { KubernetesService } from './kubernetes-service.ts'
+import { ClusterSetService } from './multi-cluster.ts'
 
 /** A service's virtual IP in this datacenter. */
 export const ServiceVirtualIp = struct('VirtualAddress', {
@@ -69,6 +70,8 @@ export type VirtualUpstream = ReturnType<typeof VirtualUpstream.of>
 /** Response with the implicit upstreams of one service. */
 export const IndexedVirtualUpstreams = struct('IndexedVirtualUpstreams', {
   Upstreams: list(VirtualUpstream),
+  /** The ServiceImports that have a virtual IP. */
+  ClusterSets: wireOmitEmpty(list(ClusterSetService)),
   ...queryMeta,
 })
 export type IndexedVirtualUpstreams = ReturnType<typeof IndexedVirtualUpstreams.of>

@@ -1,16 +1,18 @@
 /**
  * The implicit upstreams of a transparent proxy: every service that has a virtual IP in this datacenter and that the
- * proxy may call according to intentions or the default policy. That can include the proxy's own service.
+ * proxy may call according to intentions or the default policy. That can include the proxy's own service. ServiceImports
+ * are listed separately, under the same intentions.
  */
 import { foldCase } from '#base'
 import { IndexedVirtualUpstreams, type KubernetesService, ServiceSpecificRequest, VirtualUpstream } from '#codec'
-import { allowedDestinationPredicate, parseUpstreamId } from '#mesh'
+import { allowedDestinationPredicate, CLUSTER_SET_DOMAIN, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 import { recordOfVirtualIps, recordsByService, remoteRecordsOf, remoteServicesOf } from './kubernetes-virtual-ips.ts'
+import { clusterSetServices } from './service-imports.ts'
 
 /**
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
@@ -42,7 +44,7 @@ export const virtualUpstreams = readOperation({
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const target = parseUpstreamId(id, datacenter)
       const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
-      if (!isCallable(Service)) return []
+      if (Datacenter === CLUSTER_SET_DOMAIN || !isCallable(Service)) return []
       // A virtual IP outlives its service's announcement briefly. Without the record, all its ports would lead to one.
       if (Port === '' && Datacenter !== datacenter && !isAnnounced(Service, Datacenter)) return []
       const config = settings(Service)
@@ -56,11 +58,17 @@ export const virtualUpstreams = readOperation({
         VirtualUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
       ]
     })
-    return IndexedVirtualUpstreams.of({ Upstreams })
+    const imports = clusterSetServices(tx, datacenter).filter(({ Service, Address }) => Address && isCallable(Service))
+    return IndexedVirtualUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
   },
   filter(reply, { allows }) {
-    const { items: Upstreams, filtered } = filterVisible(reply.Upstreams, ({ Service }) => allows.serviceRead(Service))
-    return { reply: { ...reply, Upstreams }, filtered }
+    const isVisible = ({ Service }: { readonly Service: string }) => allows.serviceRead(Service)
+    const [upstreams, imports] = [
+      filterVisible(reply.Upstreams, isVisible),
+      filterVisible(reply.ClusterSets, isVisible),
+    ]
+    const visible = { Upstreams: upstreams.items, ClusterSets: imports.items }
+    return { reply: { ...reply, ...visible }, filtered: upstreams.filtered || imports.filtered }
   },
 })
 

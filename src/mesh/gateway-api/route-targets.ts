@@ -1,11 +1,12 @@
 /**
  * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
  */
-import type { GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
+import type { ClusterSetService, GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol, servicePortName } from '../names.ts'
 import { backendUpstreamQuery } from '../proxy-config/build-ingress.ts'
 import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
+import { clusterSetIdSuffix, clusterSetSelection } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from '../proxy-config/upstreams.ts'
 import { type RouteTable, type TargetResolver, tableTargets } from './route-table.ts'
@@ -15,12 +16,16 @@ export interface RouteTargetSource {
   readonly kubernetesServices: { ofService(service: string): readonly KubernetesService[] }
 }
 
+/** Looks up the ServiceImport of a mesh service. */
+export type ImportLookup = (service: string) => ClusterSetService | undefined
+
 /** Returns the function that maps a route's targets to the upstream queries of one proxy. */
 export const routeTargetResolver =
-  (context: UpstreamContext, source: RouteTargetSource): TargetResolver =>
+  (context: UpstreamContext, source: RouteTargetSource, importOf: ImportLookup): TargetResolver =>
   (target, routeKind) => {
     const { Service, Record } = target
-    if (Service === '' || target.ClusterSet || serviceNameProblem(Service, context.datacenter)) return undefined
+    if (Service === '' || serviceNameProblem(Service, context.datacenter)) return undefined
+    if (target.ClusterSet) return importQuery(context, importOf(Service), target, routeProtocolOf(target, routeKind))
     const record = source.kubernetesServices.ofService(Service).find(({ ID }) => ID === Record)
     const port = record && portOf(record, target)
     if (record && !port) return undefined
@@ -59,15 +64,28 @@ function targetQuery(
   const { Name: port, Protocol: protocol, Default: isMain } = found ?? DEFAULT_PORT
   const settings = found ? `?${isMain ? 'main' : 'secondary'}${protocol && `?protocol=${protocol}`}` : ''
   const id = `?route=${routeProtocol ?? 'tcp'}:${servicePortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
+  const servicePort = found && { protocol, isMain, hasAffinity: false }
+  return { ...backendQuery(context, name, id), port, routeProtocol, servicePort }
+}
+
+function importQuery(
+  context: UpstreamContext,
+  imported: ClusterSetService | undefined,
+  { Service: name, Port }: GatewayTarget,
+  routeProtocol: UpstreamQuery['routeProtocol'],
+): UpstreamQuery | undefined {
+  const clusterSet = imported && clusterSetSelection(imported, Port, context.proxy.Kind === 'connect-proxy')
+  if (!clusterSet) return undefined
+  const id = `?route=${routeProtocol ?? 'tcp'}:${name}${clusterSetIdSuffix(clusterSet)}`
+  return { ...backendQuery(context, name, id), routeProtocol, clusterSet }
+}
+
+function backendQuery(context: UpstreamContext, name: string, id: string): UpstreamQuery {
   const query =
     context.proxy.Kind === 'connect-proxy'
-      ? upstreamQueryFor(context, { name, port, datacenter: context.datacenter }, undefined)
+      ? upstreamQueryFor(context, { name, port: '', datacenter: context.datacenter }, undefined)
       : backendUpstreamQuery(context, name, id)
-  return {
-    ...{ ...query, id, port, routeProtocol },
-    servicePort: found && { protocol, isMain, hasAffinity: false },
-    listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
-  }
+  return { ...query, id, listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' } }
 }
 
 /**

@@ -66,7 +66,7 @@ export function upstreamOf(
 /** The fields of an upstream query that determine its chain and clusters. */
 export type ChainQuery = Pick<
   UpstreamQuery,
-  'name' | 'port' | 'host' | 'servicePort' | 'routeProtocol' | 'datacenter' | 'chain' | 'isOptional'
+  'name' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'datacenter' | 'chain' | 'isOptional'
 >
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
@@ -75,12 +75,13 @@ export const chainQuery = ({
   port,
   host,
   servicePort,
+  clusterSet,
   routeProtocol,
   datacenter,
   chain,
   isOptional,
 }: UpstreamQuery): ChainQuery => ({
-  ...{ name, port, host, servicePort, routeProtocol, datacenter, chain },
+  ...{ name, port, host, servicePort, clusterSet, routeProtocol, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
@@ -112,8 +113,8 @@ export function buildChainClusters(
 }
 
 /** Whether an upstream stands for its service as a whole, and so may receive the addresses of all instances. */
-export const isWholeService = ({ port, host, servicePort }: ChainQuery): boolean =>
-  !host && (port === '' || servicePort?.isMain === true)
+export const isWholeService = ({ port, host, servicePort, clusterSet }: ChainQuery): boolean =>
+  !host && !clusterSet && (port === '' || servicePort?.isMain === true)
 
 /**
  * Reads an upstream's circuit breaker limits. Config entries use keys like `MaxConnections`, registrations

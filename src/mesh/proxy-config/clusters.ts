@@ -7,6 +7,7 @@
  */
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { serviceSpiffeId } from '../names.ts'
+import { clusterSetPolicyOf } from './cluster-set.ts'
 import { type EndpointSources, endpointsOf, meshGatewayModeOf } from './endpoints.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
@@ -38,12 +39,12 @@ export function clusterNames(chain: CompiledDiscoveryChain): Map<string, string>
   const names = new Map<string, string>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
     const primary = node?.Resolver && targetsOf(chain, node.Resolver)[0]
-    if (primary) names.set(key, clusterName(chain, primary))
+    if (primary) names.set(key, clusterName(chain, clusterSetPolicyOf(node) ? node : primary))
   }
   return names
 }
 
-const clusterName = ({ CustomizationHash }: CompiledDiscoveryChain, { Name }: DiscoveryTarget) =>
+const clusterName = ({ CustomizationHash }: CompiledDiscoveryChain, { Name }: { readonly Name: string }) =>
   CustomizationHash === '' ? Name : `${CustomizationHash}~${Name}`
 
 /** Returns a resolver's primary target, followed by its failover targets. */
@@ -52,16 +53,25 @@ const targetsOf = ({ Targets }: CompiledDiscoveryChain, { Target, Failover }: Re
 
 function clusterOf(
   chain: CompiledDiscoveryChain,
-  { Resolver }: DiscoveryGraphNode,
+  node: DiscoveryGraphNode,
   trustDomain: string,
   sources: TargetSources,
 ): ResolvedCluster | undefined {
+  const { Resolver } = node
   if (Resolver === null) return undefined
   const targets = targetsOf(chain, Resolver)
   const primary = targets[0]
   if (primary === undefined) return undefined
-  const Name = clusterName(chain, primary)
   const ConnectTimeoutMs = Number(Resolver.ConnectTimeout) / NS_PER_MS
+  const ClusterSet = clusterSetPolicyOf(node)
+  if (ClusterSet) {
+    const Targets = targets.map((target) => {
+      const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, target, trustDomain, sources)
+      return { ...resolved, ConnectTimeoutMs, Endpoints: resolved.Endpoints.filter(({ Healthy }) => Healthy) }
+    })
+    return { Name: clusterName(chain, node), ConnectTimeoutMs, Targets, ClusterSet }
+  }
+  const Name = clusterName(chain, primary)
   return {
     Name,
     ConnectTimeoutMs,

@@ -4,13 +4,14 @@
  */
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
-import type { KubernetesService, KubernetesServicePort, VirtualUpstream } from '#codec'
+import { type ClusterSetService, type KubernetesService, type KubernetesServicePort, VirtualUpstream } from '#codec'
 import { serviceHostName, servicePortName, upstreamId } from '../names.ts'
+import { clusterSetIdSuffix, clusterSetSelection } from './cluster-set.ts'
 import { isDialable } from './endpoints.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 /** The named port that an upstream selects, and the settings of the Service port that leads there. */
-type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort'>
+type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
 
 /** One implicit upstream, and the traffic that it receives. */
 export interface ImplicitRoute extends PortSelection {
@@ -77,6 +78,20 @@ export function implicitRoutes(called: VirtualUpstream, here: string): readonly 
     }
   }
   return [...routes.values()]
+}
+
+/**
+ * Returns one route for each TCP port of a ServiceImport. There is no fallback, and `called.Datacenter` is empty because
+ * an import belongs to no single datacenter.
+ */
+export function clusterSetRoutes(imported: ClusterSetService): readonly ImplicitRoute[] {
+  const { Service, Address, Ports } = imported
+  const called = VirtualUpstream.of({ Service, Address })
+  return (Ports ?? []).map((Port) => {
+    const clusterSet = clusterSetSelection(imported, Port, true)!
+    const id = `${Service}${clusterSetIdSuffix(clusterSet)}`
+    return { called, id, port: '', clusterSet, isFallback: false, virtualPorts: [Port], clusterIps: [] }
+  })
 }
 
 const mainPortOf = ({ Ports }: KubernetesService) => Ports?.find(({ Default }) => Default)

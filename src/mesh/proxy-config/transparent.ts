@@ -37,10 +37,12 @@ export const isTransparent = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy'
  * apply too.
  */
 export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitRoute): UpstreamQuery {
-  const { id, port, servicePort } = route
-  const { Service, Host, Datacenter, MeshGateway } = route.called
+  const { id, port, servicePort, clusterSet } = route
+  const { Service, Host, MeshGateway } = route.called
+  const Datacenter = route.called.Datacenter || context.datacenter
   const named = context.proxy.Proxy.Upstreams?.find(
     (upstream) =>
+      !clusterSet &&
       hasChain(upstream) &&
       upstream.DestinationName === Service &&
       upstream.DestinationPort === (servicePort?.isMain ? '' : port) &&
@@ -51,7 +53,7 @@ export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitR
   const isAway = Datacenter !== context.datacenter
   return {
     ...question,
-    ...{ id, host: Host || undefined, servicePort },
+    ...{ id, host: Host || undefined, servicePort, clusterSet },
     chain: { ...question.chain, overrideMeshGatewayMode: overrideMeshGatewayMode || (isAway ? MeshGateway : '') },
     listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
     isOptional: true,
@@ -83,7 +85,7 @@ export function transparentRules(
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
     // A pod routes by port from its start, because a later switch would drain its connections.
-    RoutesPorts: isPod(context) || pairs.some(({ called }) => called.Kubernetes?.length),
+    RoutesPorts: isPod(context) || pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(context, inputs.routes, pairs.filter(isInMesh), meshOnly),
     Destinations: destinationsOf(context, pairs),
   }
@@ -167,7 +169,8 @@ function meshRules(
   meshOnly: boolean,
 ): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods'> {
   const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
-  const taken = new Set(byAge.map(({ called }) => called.Address))
+  const imported = new Set(routes.flatMap(({ clusterSet, called }) => (clusterSet ? called.Address : [])))
+  const taken = new Set([...byAge.map(({ called }) => called.Address), ...imported])
   const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
     new Map(byAge.map((pair) => [pair.called, addressesOf(pair).filter((each) => !taken.has(each) && taken.add(each))]))
   const manual = claim(assignedTo)
@@ -181,7 +184,7 @@ function meshRules(
   const own = claim(({ called, built }) => (isDialedByDefaults(context, called) ? built.addresses().own : []))
   const claimedBy = (route: ImplicitRoute) => {
     const { called } = route
-    const virtual = manual.has(called) ? [called.Address, ...manual.get(called)!] : []
+    const virtual = manual.has(called) || route.clusterSet ? [called.Address, ...(manual.get(called) ?? [])] : []
     const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
     return {
       Addresses: [
@@ -207,7 +210,7 @@ function meshRules(
     AddressPorts: same.flatMap(({ AddressPorts }) => AddressPorts),
     InstanceAddresses: same.flatMap(({ InstanceAddresses }) => InstanceAddresses),
   }))
-  return { Upstreams, ClusterIPs: [...clusterIps.values()].flat(), RefusedPorts, Pods }
+  return { Upstreams, ClusterIPs: [...clusterIps.values(), ...imported].flat(), RefusedPorts, Pods }
 }
 
 /**

@@ -316,12 +316,20 @@ export interface WeightedCluster {
   readonly Cluster: string
 }
 
-/** A primary target and its failover targets. */
+/**
+ * How calls are spread over the datacenters that export a service: evenly, to the local datacenter and otherwise
+ * evenly, or to one datacenter for each proxy. Every policy fails over.
+ */
+export type ClusterSetPolicy = 'balanced' | 'local-first' | 'sticky'
+
+/** A primary target and its failover targets, or the exporters of a ServiceImport. */
 export interface ResolvedCluster {
   readonly Name: string
   readonly ConnectTimeoutMs: number
   /** In failover order: the first target with a healthy endpoint is used. */
   readonly Targets: readonly ResolvedTarget[]
+  /** Set for a ServiceImport, whose targets are used by this policy and list only healthy endpoints. Envoy only. */
+  readonly ClusterSet?: ClusterSetPolicy
 }
 
 /** A service or subset in one datacenter, with its endpoints. */

@@ -19,9 +19,10 @@ import { compileChain } from '../chains/compile.ts'
 import { serviceProtocol } from '../chains/context.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { isL7Protocol, selectionSni } from '../names.ts'
+import { clusterSetChain, exportedPortName } from './cluster-set.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
-type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'routeProtocol'>
+type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol'>
 
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
@@ -54,7 +55,11 @@ export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
  * @throws CHAIN_INVALID, CHAIN_TOO_LARGE
  */
 export function upstreamChain(source: EntrySource, query: Query): CompiledDiscoveryChain {
-  const { chain, port, host = '', servicePort } = query
+  const { chain, port, host = '', servicePort, clusterSet } = query
+  if (clusterSet) {
+    const local = { ...query, port: '', clusterSet: undefined }
+    return clusterSetChain(source, query, clusterSet, (entries, settings) => servicePortChain(entries, local, settings))
+  }
   if (host !== '') {
     const pod = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
     return withClusterPrefix(pod, [`pod_${host}`, port && `port_${port}`])
@@ -72,7 +77,9 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
  * Returns the named port that an upstream reaches on one target of its chain. The main port of a Kubernetes Service
  * leads to the default port of other services and datacenters.
  */
-export function portAtTarget({ chain, port, servicePort }: Query, { Service, Datacenter }: DiscoveryTarget): string {
+export function portAtTarget(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
+  const { chain, port, servicePort, clusterSet } = query
+  if (clusterSet) return exportedPortName(clusterSet, Datacenter)
   const isOwn = Service === chain.service && Datacenter === chain.datacenter
   return servicePort?.isMain && !isOwn ? '' : port
 }

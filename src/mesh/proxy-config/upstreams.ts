@@ -2,7 +2,14 @@
  * Upstream queries of a sidecar: one discovery chain request per upstream, with the overrides from the registration and
  * the defaults.
  */
-import type { CompiledDiscoveryChain, MsgpackValue, NodeService, ServiceConfigResponse, Upstream } from '#codec'
+import type {
+  CompiledDiscoveryChain,
+  KubernetesServicePort,
+  MsgpackValue,
+  NodeService,
+  ServiceConfigResponse,
+  Upstream,
+} from '#codec'
 import type { ChainRequest } from '../chains/context.ts'
 import { servicePortName, upstreamId } from '../names.ts'
 import { meshGatewayModeOf } from './endpoints.ts'
@@ -19,6 +26,16 @@ export interface ServicePortSettings {
   readonly hasAffinity: boolean
 }
 
+/** The port of a ServiceImport that an upstream calls. */
+export interface ClusterSetSelection {
+  readonly port: number
+  /** The datacenters that export the port, each with the port's settings there. */
+  readonly exporters: readonly (KubernetesServicePort & { readonly Datacenter: string })[]
+  /** The import's `trafficDistribution`. */
+  readonly distribution: string
+  readonly hasAffinity: boolean
+}
+
 /** One upstream of a sidecar, with the request for its discovery chain. */
 export interface UpstreamQuery {
   /** The upstream ID, which is also the key of its chain, such as `web` or `web?dc=dc1`. */
@@ -29,6 +46,8 @@ export interface UpstreamQuery {
   /** The host name of a single pod. */
   readonly host?: string | undefined
   readonly servicePort?: ServicePortSettings | undefined
+  /** Set for a ServiceImport. It replaces `port` and `servicePort`. */
+  readonly clusterSet?: ClusterSetSelection | undefined
   /**
    * Set for the backend of a Gateway API route: the protocol to speak even if the port's protocol is `tcp`. With `http`,
    * a port that is declared as HTTP/2 stays so.

@@ -5,6 +5,7 @@ import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
+import { exporterShare, memberOrder, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
@@ -14,7 +15,7 @@ import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
 import { PANIC_MODE_DISABLED, seconds } from './values.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
-type Caller = Pick<SidecarConfig, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
+type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
 
 /** Adds the backends of the upstreams' route tables. They come last, so that an upstream's own settings win. */
 const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly ResolvedUpstream[] => [
@@ -54,7 +55,7 @@ function chainClusters(proxyConfig: Caller): Cluster[] {
   )
 }
 
-/** Returns one cluster per target, plus an aggregate cluster for failover if there are several targets. */
+/** Returns one cluster per target, plus an aggregate cluster for failover or for the exporters of a ServiceImport. */
 function clustersOf(
   proxyConfig: Caller,
   cluster: ResolvedCluster,
@@ -62,33 +63,45 @@ function clustersOf(
   balancer: LoadBalancer | null,
 ): Cluster[] {
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
+  const panic = cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : {}
   const targets = cluster.Targets.map(
     (target, index): Cluster => ({
       ...targetCluster(proxyConfig, target, upstream, balancer),
       outlier_detection: outliers[index]!,
+      ...panic,
     }),
   )
-  if (targets.length === 1) return targets
+  if (!isAggregate(cluster)) return targets
   const aggregate: Cluster = {
     name: cluster.Name,
     connect_timeout: seconds(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
+    ...panic,
     // Envoy counts retries against the cluster that the route names, so the aggregate cluster needs the retry budget
     // too.
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
     cluster_type: {
       name: 'envoy.clusters.aggregate',
       typed_config: typed('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
-        clusters: cluster.Targets.map(({ Name }) => Name),
+        clusters: memberOrder(proxyConfig, cluster).map(({ Name }) => Name),
       }),
     },
   }
-  const members = targets.map((member) =>
-    member.load_assignment ? { ...member, load_assignment: { ...member.load_assignment, ...NO_SPILLOVER } } : member,
+  const members = targets.map(({ load_assignment: inline, ...member }, index) =>
+    inline ? { ...member, load_assignment: asMember(inline, cluster, cluster.Targets[index]!) } : member,
   )
   return [...members, aggregate]
 }
+
+/** An import with one exporter is an aggregate cluster too, so that a second exporter replaces no connection pool. */
+const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
+  Targets.length > 1 || ClusterSet !== undefined
+
+const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
+  ...assignment,
+  ...(exporterShare(cluster, target) ?? NO_SPILLOVER),
+})
 
 function targetCluster(
   { Service, Datacenter, TLS }: Caller,
@@ -128,10 +141,12 @@ const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
-  endpointsCache.get([cluster], () => {
-    const all = cluster.Targets.flatMap(({ Name, Endpoints }) => edsResourcesOf(Name, Endpoints))
-    return cluster.Targets.length === 1 ? all : all.map((assignment) => ({ ...assignment, ...NO_SPILLOVER }))
-  })
+  endpointsCache.get([cluster], () =>
+    cluster.Targets.flatMap((target) => {
+      const own = edsResourcesOf(target.Name, target.Endpoints)
+      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
+    }),
+  )
 
 const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
   least_request: 'LEAST_REQUEST',

@@ -58,6 +58,15 @@ export const instanceOutlierDetection = (endpoints: Endpoints): OutlierDetection
 export const gatewayOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
 
+/**
+ * Outlier detection for the gateways that lead to an exporter of a ServiceImport. An unreachable datacenter must be
+ * ejected at every gateway before a call has used up its attempts.
+ */
+const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
+  ...EJECT_UNREACHABLE_DATACENTER,
+  ...(healthyCount(endpoints) > 1 ? { consecutive_local_origin_failure: 1 } : {}),
+})
+
 /** Whether a target is in a different datacenter than the proxy. */
 export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
@@ -65,7 +74,7 @@ export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =
 /** The outlier detection of each target of an upstream's cluster, in failover order. */
 export function targetOutlierDetection(
   datacenter: string,
-  { Targets }: ResolvedCluster,
+  { Targets, ClusterSet }: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
 ): OutlierDetection[] {
   const configured = passiveHealthCheck(upstream)
@@ -74,6 +83,8 @@ export function targetOutlierDetection(
   return Targets.map((target, index) => {
     const { Endpoints } = target
     const remote = isRemote(datacenter, target)
+    if (ClusterSet && isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
+    if (ClusterSet) return remote ? exporterOutlierDetection(Endpoints) : EJECT_UNREACHABLE
     if (index >= lastUsable) {
       return remote && !isConfigured
         ? gatewayOutlierDetection(Endpoints)

@@ -1,0 +1,147 @@
+/**
+ * Upstreams for a port of a ServiceImport. The discovery chain has one resolver node, with one target for each
+ * datacenter that exports the port.
+ *
+ * Routers, splitters, redirects and failover policies do not apply, because they could lead to a service or datacenter
+ * that has not been exported. Other datacenters are always reached through mesh gateways, because pod addresses may
+ * overlap. A proxy's config therefore needs no query to another datacenter.
+ */
+import {
+  type ClusterSetService,
+  type CompiledDiscoveryChain,
+  type DiscoveryGraphNode,
+  type DiscoveryTarget,
+  MeshGatewayMode,
+} from '#codec'
+import type { EntrySource } from '../entries/entry-source.ts'
+import { serverNameProblem } from '../entries/envoy/values.ts'
+import { selectionSni, serviceSni, targetId } from '../names.ts'
+import type { ClusterSetPolicy } from './types.ts'
+import type { ClusterSetSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
+
+type Exporter = ClusterSetSelection['exporters'][number]
+
+const LOCAL_DISTRIBUTIONS: ReadonlySet<string> = new Set(['PreferClose', 'PreferSameZone', 'PreferSameNode'])
+
+/**
+ * Returns what an upstream needs to call one port of an import; undefined if the import has no such TCP port.
+ *
+ * @param identifiesCaller - whether the source address of the proxy's connections is that of a single client
+ */
+export function clusterSetSelection(
+  { Ports, Exporters, TrafficDistribution: distribution, SessionAffinity }: ClusterSetService,
+  port: number,
+  identifiesCaller: boolean,
+): ClusterSetSelection | undefined {
+  if (!Ports?.includes(port)) return undefined
+  const exporters = (Exporters ?? []).flatMap(({ Datacenter, Ports: own }) => {
+    const found = own?.find(({ Port }) => Port === port)
+    return found ? [{ ...found, Datacenter }] : []
+  })
+  return { port, exporters, distribution, hasAffinity: SessionAffinity && identifiesCaller }
+}
+
+/** The part of an upstream's ID that follows the service name. It stays the same while exporters come and go. */
+export const clusterSetIdSuffix = ({ port, hasAffinity }: ClusterSetSelection): string =>
+  `?clusterset=${port}${hasAffinity ? '?affinity' : ''}`
+
+/** Not a valid port name, so no instance serves it. */
+const NOT_EXPORTED = '-'
+
+/** Returns the named port of a datacenter's sidecars that an import's port leads to. */
+export const exportedPortName = ({ exporters }: ClusterSetSelection, datacenter: string): string =>
+  exporters.find(({ Datacenter }) => Datacenter === datacenter)?.Name ?? NOT_EXPORTED
+
+const POLICY_PREFIX = 'clusterset-'
+const POLICIES: readonly ClusterSetPolicy[] = ['balanced', 'local-first', 'sticky']
+
+const policyFor = ({ distribution, hasAffinity }: ClusterSetSelection): ClusterSetPolicy =>
+  hasAffinity ? 'sticky' : LOCAL_DISTRIBUTIONS.has(distribution) ? 'local-first' : 'balanced'
+
+/** Returns how a resolver node chooses among the exporters of an import; undefined for any other node. */
+export const clusterSetPolicyOf = ({ Resolver }: DiscoveryGraphNode): ClusterSetPolicy | undefined =>
+  POLICIES.find((policy) => Resolver?.Failover?.Policy?.Mode === `${POLICY_PREFIX}${policy}`)
+
+/**
+ * The default connect timeout if another exporter can take the call. A call that tries an unreachable datacenter waits
+ * this long.
+ */
+const FAILOVER_CONNECT_TIMEOUT_NS = 2_000_000_000
+
+/**
+ * Compiles the chain of an import's port.
+ *
+ * @param compile - compiles the chain of the service's default port in this datacenter
+ */
+export function clusterSetChain(
+  entries: EntrySource,
+  { chain: request }: Pick<UpstreamQuery, 'chain'>,
+  selection: ClusterSetSelection,
+  compile: (source: EntrySource, settings: ServicePortSettings) => CompiledDiscoveryChain,
+): CompiledDiscoveryChain {
+  const { service, datacenter: here, trustDomain } = request
+  const { port, exporters, hasAffinity } = selection
+  const source = withoutRerouting(entries)
+  const candidates = exporters.map(({ Protocol: protocol, Default: isMain }) =>
+    compile(source, { protocol, isMain, hasAffinity }),
+  )
+  // If the exporters disagree on the protocol, only TCP works with all of them.
+  const agreed = candidates.every(({ Protocol }) => Protocol === candidates[0]!.Protocol) ? candidates[0] : undefined
+  const base = agreed ?? compile(source, { protocol: 'tcp', isMain: false, hasAffinity })
+  const [key, node] = Object.entries(base.Nodes!).find(([, each]) => each?.Resolver)!
+  const resolver = node!.Resolver!
+  const local = base.Targets![resolver.Target]!
+  const isLocal = ({ Datacenter }: Exporter) => Number(Datacenter === here)
+  const usable = exporters
+    .toSorted((a, b) => isLocal(b) - isLocal(a))
+    .map((exporter) => exporterTarget(local, exporter, trustDomain))
+    .filter(({ SNI }) => !serverNameProblem(SNI))
+  // A chain needs a target. The local one gets no endpoints unless this datacenter exports the port.
+  const targets = usable.length > 0 ? usable : [local]
+  const [Target = '', ...Targets] = targets.map(({ ID }) => ID)
+  const hasOwnTimeout = request.overrideConnectTimeoutNs || source.get('service-resolver', service)?.ConnectTimeout
+  const merged: DiscoveryGraphNode = {
+    ...node!,
+    // The cluster is named after the node, and not after its first target, so that a new exporter drains no listener.
+    Name: serviceSni(trustDomain, { service, subset: '', datacenter: here }),
+    Resolver: {
+      ...{ ...resolver, Target, Default: false },
+      ConnectTimeout: hasOwnTimeout || Targets.length === 0 ? resolver.ConnectTimeout : FAILOVER_CONNECT_TIMEOUT_NS,
+      Failover: { Targets, Policy: { Mode: `${POLICY_PREFIX}${policyFor(selection)}`, Regions: null }, Regions: null },
+    },
+  }
+  return {
+    ...base,
+    Default: false,
+    CustomizationHash: [`clusterset_${port}`, base.CustomizationHash].filter((part) => part !== '').join('_'),
+    Nodes: { ...base.Nodes, [key]: merged },
+    Targets: Object.fromEntries(targets.map((target) => [target.ID, target])),
+  }
+}
+
+function exporterTarget(
+  local: DiscoveryTarget,
+  { Datacenter: datacenter, Name: port }: Exporter,
+  trustDomain: string,
+): DiscoveryTarget {
+  const name = { service: local.Service, subset: local.ServiceSubset, datacenter }
+  return {
+    ...local,
+    ID: targetId({ ...name, peer: '' }),
+    Datacenter: datacenter,
+    MeshGateway: MeshGatewayMode.of({ Mode: local.MeshGateway.Mode === 'remote' ? 'remote' : 'local' }),
+    SNI: selectionSni(trustDomain, { ...name, host: '', port }),
+    Name: serviceSni(trustDomain, name),
+  }
+}
+
+/** Hides every setting that sends a service's traffic somewhere else. */
+function withoutRerouting(source: EntrySource): EntrySource {
+  const get: EntrySource['get'] = (kind, name) => {
+    if (kind === 'service-router' || kind === 'service-splitter') return undefined
+    const entry = source.get(kind, name)
+    if (entry && kind === 'service-resolver') return { ...entry, Redirect: null, Failover: null }
+    return entry && kind === 'service-defaults' ? { ...entry, ExternalSNI: '' } : entry
+  }
+  return { get, all: (kind) => source.all(kind) }
+}

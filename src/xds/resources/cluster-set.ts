@@ -1,0 +1,47 @@
+/**
+ * Load balancing among the datacenters that export a service.
+ *
+ * Each exporter is a member of an aggregate cluster. A single cluster cannot work: the exporters share the addresses of
+ * the local mesh gateways, and Envoy keeps only one endpoint for each address. An aggregate cluster fills its members
+ * in order, each with the percentage of the calls that its overprovisioning factor allows. A factor of 100/n therefore
+ * balances n members, and Envoy scales the shares of the others up when one has no usable endpoint.
+ */
+import { hash } from 'node:crypto'
+import type { ResolvedCluster, ResolvedTarget, SidecarConfig } from '#mesh'
+import type { Cluster, LoadAssignment } from './kinds.ts'
+
+const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
+
+/** Returns a member's share of the calls; undefined if it takes all calls as long as it has a usable endpoint. */
+export function exporterShare(
+  { ClusterSet: policy, Targets }: ResolvedCluster,
+  target: ResolvedTarget,
+): Pick<LoadAssignment, 'policy'> | undefined {
+  if (policy === undefined || policy === 'sticky') return undefined
+  const sharing = policy === 'balanced' ? Targets : Targets.filter((each) => !isLocal(each))
+  if (sharing.length === 1 || !sharing.includes(target)) return undefined
+  return { policy: { overprovisioning_factor: Math.max(1, Math.floor(100 / sharing.length)) } }
+}
+
+/**
+ * Returns the members of an aggregate cluster in order. An aggregate cluster ignores hash policies, so for session
+ * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because only there
+ * can the proxy also keep to one pod.
+ */
+export function memberOrder(
+  { Node, ProxyID }: Pick<SidecarConfig, 'Node' | 'ProxyID'>,
+  { ClusterSet: policy, Targets }: ResolvedCluster,
+): readonly ResolvedTarget[] {
+  if (policy !== 'sticky') return Targets
+  const rank = (target: ResolvedTarget) =>
+    isLocal(target) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, target.Datacenter]))
+  return Targets.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
+}
+
+/**
+ * Outlier detection may eject every endpoint of every exporter. Envoy then uses them all, so that ejection causes no
+ * outage. That is safe because an exporter's cluster lists only healthy endpoints.
+ */
+export const PANIC_IF_ALL_EJECTED: Pick<Cluster, 'common_lb_config'> = {
+  common_lb_config: { healthy_panic_threshold: { value: 1 } },
+}
