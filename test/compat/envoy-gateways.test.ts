@@ -112,6 +112,7 @@ after(async () => {
 
 test('a service is called from outside through an ingress gateway, until an intention denies it', async () => {
   await answers(ingress, 'in.example.com', /^200 web at in.example.com$/)
+  assert.equal(await ask(ingress, 'in.example.com:30080'), '200 web at in.example.com:30080')
   await answers(ingress, 'other.example.com', /^404 /)
   await intend('web', 'ingress', 'deny')
   await answers(ingress, 'in.example.com', /^403 /)
@@ -136,6 +137,7 @@ test('an API gateway applies the Envoy extensions for its proxy type', async () 
   await answers(api, 'one.example.com', /^401 /)
   await extend()
   await answers(api, 'one.example.com', /^200 web at one/)
+  assert.equal(await ask(api, 'one.example.com:30080'), '200 web at one.example.com:30080')
 })
 
 test('a service is called from outside by both hosts of an API gateway, until an intention denies it', async () => {

@@ -5,7 +5,7 @@
  * These values include private keys and must be treated as secrets.
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
-import type { TableRoute } from '../gateway-api/route-table.ts'
+import type { TableRoute } from '../gateway-api/route-table-types.ts'
 import type { InboundHttp } from './inbound-http.ts'
 import type {
   GatewayBind,

@@ -13,7 +13,7 @@ import type {
   JwtRequirement,
   RequestNormalization,
 } from '#codec'
-import type { RouteTable } from '../gateway-api/route-table.ts'
+import type { RouteTable } from '../gateway-api/route-table-types.ts'
 
 /** The complete configuration of one sidecar. */
 export interface SidecarConfig {

@@ -43,7 +43,7 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
       name: ingressRouteConfigName(listener, server),
       virtual_hosts: hosts.map((host) => ({
         name: host.Name,
-        domains: ignoresPorts ? host.Domains : withAnyPort(host.Domains, taken),
+        domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
         routes: host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host),
         ...toEnvoyHeaderFields(host),
       })),
@@ -62,8 +62,10 @@ const PORT = /:[\d*]*$/
 const dependsOnPort = ({ Domains }: IngressHost): boolean =>
   Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
 
-/** Envoy allows one wildcard in a domain, so this covers only the hosts without one. */
-const withAnyPort = (domains: readonly string[], taken: ReadonlySet<string>): readonly string[] => [
-  ...domains,
-  ...domains.flatMap((name) => (PORT.test(name) || name.includes('*') || taken.has(`${name}:*`) ? [] : `${name}:*`)),
-]
+/** Envoy allows one wildcard in a domain, so a host that has one is served only at the listener's port. */
+function withPorts(domains: readonly string[], port: number, taken: ReadonlySet<string>): readonly string[] {
+  const added = domains
+    .filter((name) => !PORT.test(name) && !name.endsWith('*'))
+    .flatMap((name) => [`${name}:${port}`, ...(name.startsWith('*') ? [] : [`${name}:*`])])
+  return [...domains, ...added.filter((name) => !taken.has(name))]
+}

@@ -150,6 +150,7 @@ function pathMatch({ Type, Value }: GatewayValueMatch): Match {
 }
 
 const DISABLED = -1
+const ENVOY_IDLE_TIMEOUT_MS = 300_000
 
 /**
  * Envoy's per-try timeout ends with the response headers. Without retries, the backend timeout is therefore applied as
@@ -158,11 +159,12 @@ const DISABLED = -1
 function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
   const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = route
   const limits = [request, Retry ? 0 : backend].filter((ms) => ms > 0)
-  if (limits.length > 0) return routeTimeout('timeout', Math.min(...limits))
-  const ms = request !== 0 || backend !== 0 ? DISABLED : resolverMs || (Untimed || IsGrpc ? DISABLED : 0)
-  // A stream without a timeout is expected to be quiet at times.
-  const isStream = ms < 0 && request === 0 && backend === 0
-  return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', isStream ? DISABLED : 0) }
+  const unlimited = request !== 0 || backend !== 0 ? DISABLED : resolverMs || (Untimed || IsGrpc ? DISABLED : 0)
+  const ms = limits.length > 0 ? Math.min(...limits) : unlimited
+  // The idle timeout must not end a request earlier than the rule says. A gateway otherwise keeps it against slow clients.
+  const longest = Math.max(request, backend)
+  const idleMs = ms < 0 && (request < 0 || Untimed) ? DISABLED : longest > ENVOY_IDLE_TIMEOUT_MS ? longest : 0
+  return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', idleMs) }
 }
 
 function retryFields({ Retry, BackendTimeoutMs }: TableRoute): Action {

@@ -1,0 +1,92 @@
+/**
+ * Tests the order of a route table, the upstreams of its backends, and the virtual hosts that get its routes.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { GatewayTarget, KubernetesRoute, KubernetesService, NodeService, ServiceConfigResponse } from '#codec'
+import { entryFromValue } from '../entries/decode.ts'
+import { EntrySet } from '../entries/entry-source.ts'
+import { upstreamChain } from '../proxy-config/upstream-chain.ts'
+import { compileRoutes } from './route-table.ts'
+import { routeTargetResolver } from './route-targets.ts'
+import { virtualHosts } from './virtual-hosts.ts'
+
+const route = (Name: string, CreatedAt: string, ...matches: readonly object[]) =>
+  KubernetesRoute.fromJson(
+    { ID: Name, Kind: 'HTTPRoute', Name, CreatedAt, Rules: matches.map((match) => ({ Matches: [match] })) },
+    '',
+    { unknownKeys: 'skip' },
+  )
+const path = (Type: string, Value: string) => ({ Path: { Type, Value } })
+const tableOf = (...routes: readonly KubernetesRoute[]) => compileRoutes(routes, () => undefined).routes
+
+test('matches are ordered by path, method, headers and query, and then by age, name and position', () => {
+  const one = (Name: string) => ({ Name, Type: 'exact', Value: '1' })
+  const table = tableOf(
+    route('b', '2026-01-02', {}, { Query: [one('q')] }, { Headers: [one('h'), one('H')] }, { Method: 'GET' }),
+    route('a', '2026-01-02', {}, path('prefix', '/long/'), path('regex', '/.'), path('exact', '/')),
+    route('old', '2026-01-01', {}, {}, { Headers: [one('h')] }, path('prefix', '/long'), path('prefix', '/longer')),
+  )
+  const order = table.map(({ Route, Rule }) => `${Route}${Rule}`)
+  assert.deepEqual(order, ['a3', 'a2', 'old4', 'old3', 'a1', 'b3', 'old2', 'b2', 'b1', 'old0', 'old1', 'a0', 'b0'])
+})
+
+const PORTS = [
+  { Port: 80, Name: '', Protocol: '', Default: true },
+  { Port: 81, Name: 'h2c', Protocol: 'http2', Default: false },
+  { Port: 82, Name: 'plain', Protocol: '', Default: false },
+]
+
+/** Returns the named port and the protocol with which a gateway calls a target of the Service `api`. */
+function called(target: Partial<GatewayTarget>, { kind = 'HTTPRoute', record = {}, entries = [] as object[] } = {}) {
+  const records = [KubernetesService.of({ ID: 'shop/api', ClusterIPs: ['10.0.0.1'], Ports: PORTS, ...record })]
+  const context = {
+    ...{ datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of() },
+    proxy: NodeService.of({ Kind: 'api-gateway', Service: 'edge' }),
+  }
+  const resolve = routeTargetResolver(context, { kubernetesServices: { ofService: () => records } })
+  const query = resolve(GatewayTarget.of({ Service: 'api', Record: 'shop/api', ...target }), kind)
+  const source = new EntrySet(entries.map((entry) => entryFromValue(entry as never)))
+  return query && `${query.port || 'main'} ${upstreamChain(source, query).Protocol}`
+}
+
+test("a backend's port selects a named port, which is called with the protocol that the route needs", () => {
+  assert.equal(called({ Port: 80 }), 'main http')
+  assert.equal(called({ Port: 81 }), 'h2c http2')
+  assert.equal(called({ Port: 82 }), 'plain http')
+  assert.equal(called({ Port: 82 }, { kind: 'GRPCRoute' }), 'plain http2')
+  assert.equal(called({ Port: 82 }, { kind: 'TCPRoute' }), 'plain tcp')
+  const entries = [{ Kind: 'service-defaults', Name: 'api', Protocol: 'grpc' }]
+  assert.equal(called({ Port: 80 }, { entries }), 'main grpc')
+})
+
+test('a port that the Service lacks is invalid, unless every port leads to the main one', () => {
+  assert.equal(called({ Port: 9000 }), undefined)
+  assert.equal(called({ Port: 9000 }, { record: { AnyPort: true } }), 'main http')
+  assert.equal(called({ Port: 9000, Record: '' }), 'main http')
+})
+
+test("the ports of a headless Service, whose record has the pods' numbers, are found by name", () => {
+  const record = { ClusterIPs: [] }
+  assert.equal(called({ Port: 8082, PortName: 'plain' }, { record }), 'plain http')
+  assert.equal(called({ Port: 8080, PortName: 'web' }, { record }), 'main http')
+})
+
+function hostsOf(left: number, closesHosts = false) {
+  const attached = (name: string, hostnames: readonly string[], closes = false) => ({
+    ...{ hostnames, closesHosts: closes },
+    routes: tableOf(route(name, '', path('prefix', `/${name}`))),
+  })
+  const all = [attached('any', []), attached('wild', ['*.a.test'], closesHosts), attached('x', ['x.a.test', 'b.test'])]
+  const hosts = virtualHosts('*', all, new Set(['*', 'b.test']), { left })
+  return hosts.map(({ Name, Routes = [] }) => `${Name}: ${Routes.map(({ Match }) => Match.Path.Value).join(' ')}`)
+}
+
+test("a host inherits the routes of less specific hostnames within a limit, and never gets another listener's", () => {
+  assert.deepEqual(hostsOf(3), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x /wild /any'])
+  assert.deepEqual(hostsOf(2), ['*: /any', '*.a.test: /wild /any', 'x.a.test: /x'])
+})
+
+test('no host inherits past a hostname that must reject its requests', () => {
+  assert.deepEqual(hostsOf(9, true), ['*: /any', '*.a.test: ', 'x.a.test: /x'])
+})
