@@ -41,12 +41,12 @@ export async function waitForProxies(
   const uid = flags.string('pod-uid')
   // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
   const own = [
-    'Kind == "connect-proxy"',
+    `Kind == "${flags.bool('gateway') ? 'api-gateway' : 'connect-proxy'}"`,
     `Meta["pod-name"] == "${name}"`,
     `Meta["k8s-namespace"] == "${namespace}"`,
     ...(uid === undefined ? [] : [`Meta["${POD_UID_META}"] == "${uid}"`]),
   ]
-  const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
+  const filter = flags.bool('gateway') && !flags.bool('namespaced') ? `ID == "${name}"` : own.join(' and ')
   const explanation = systemClock.after(EXPLAIN_AFTER_MS, () =>
     warn(
       `waiting: the controller has not registered the pod: look for the reason in the events of \`kubectl describe pod --namespace ${namespace} ${name}\` and in the controller's log`,

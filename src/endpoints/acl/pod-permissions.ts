@@ -35,7 +35,9 @@ export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: AC
       // ServiceAccount tokens name the pod's node since Kubernetes 1.30.
       (pod.Node === '' || foldCase(node.Node) === foldCase(`${pod.Node}${POD_NODE_SUFFIX}`)) &&
       service.Meta?.['k8s-namespace'] === pod.Namespace &&
-      (service.Kind === '' || service.Kind === 'connect-proxy') &&
+      (service.Kind === '' ||
+        service.Kind === 'connect-proxy' ||
+        (service.Kind === 'api-gateway' && unqualified !== name)) &&
       // A pod of any namespace has an unqualified name during a migration, but never a name of a third namespace.
       (namespace === pod.Namespace || unqualified === name)
     )

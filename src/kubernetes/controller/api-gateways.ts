@@ -16,17 +16,17 @@ import { GatewayApiEntries } from './gateway-api-entries.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecords } from './gateway-api-records.ts'
 import { GatewayApiRoutes, type SharedObjects } from './gateway-api-routes.ts'
-import { GatewayWorkloads } from './gateway-workloads.ts'
-import type { ControllerSettings, EdgeGateway } from './settings.ts'
+import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
+import type { ControllerSettings } from './settings.ts'
 
 /** How long the controller trusts what it has read from the servers. */
 const RESYNC_MS = 25_000
 
 interface Gateways {
-  readonly wanted: readonly EdgeGateway[]
+  readonly wanted: readonly WantedGateway[]
   plan(shared: SharedObjects): GatewayApiPlan | Promise<GatewayApiPlan>
   run(ownEntries: ReadonlySet<string>, published: ReadonlySet<string>): Promise<void>
-  updateStatus(published: ReadonlySet<string>): Promise<void>
+  updateStatus(): Promise<void>
 }
 
 interface Plan extends RoutesPlan {
@@ -56,7 +56,7 @@ export class ApiGateways {
   }
 
   /** The gateways that should exist. */
-  get wanted(): readonly EdgeGateway[] {
+  get wanted(): readonly WantedGateway[] {
     return this.#gateways.wanted
   }
 
@@ -87,7 +87,7 @@ export class ApiGateways {
 
   /** Updates the status of GatewayClasses, Gateways and ListenerSets. */
   updateStatus(): Promise<void> {
-    return this.#gateways.updateStatus(this.#published())
+    return this.#gateways.updateStatus()
   }
 
   /** Updates the status of routes and policies. */

@@ -8,7 +8,7 @@
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
-import { FAST_STATS_TAGS_CONFIG } from '#mesh'
+import { FAST_STATS_TAGS_CONFIG, POD_MANAGED_BY, POD_UID_META } from '#mesh'
 import { isReady, type Pod, type Service } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { serviceAddress, wanAddress } from './gateway-addresses.ts'
@@ -31,6 +31,8 @@ export interface GatewayInstance {
   readonly lan: HostPort
   readonly wan: HostPort
   readonly ready: boolean
+  /** Set if the instance lets the pod's token act as the gateway (docs/decisions/0018-pod-identity.md). */
+  readonly pod?: { readonly namespace: string; readonly name: string; readonly uid: string }
 }
 
 const READY_CHECK = 'Kubernetes Readiness Check'
@@ -56,14 +58,16 @@ export function gatewayInstances(
  * Converts the pods of an ingress or terminating gateway to catalog instances.
  *
  * @param service - an ingress gateway's Service; the pod address is used until the Service has an external address
+ * @param isNamespaced - whether the pods run outside the release's namespace
  */
 export function edgeGatewayInstances(
   { ports }: EdgeGateway,
   pods: readonly Pod[],
   service: Service | undefined,
+  isNamespaced = false,
 ): readonly GatewayInstance[] {
   const [port = 0] = ports
-  return instancesIn(pods, port, (pod, lan) => {
+  const instances = instancesIn(pods, port, (pod, lan) => {
     if (service === undefined) return lan
     try {
       return serviceAddress(service, pod)
@@ -71,6 +75,12 @@ export function edgeGatewayInstances(
       if (kubernetesError.is(error, 'GATEWAY_NO_ADDRESS')) return lan
       throw error
     }
+  })
+  if (!isNamespaced) return instances
+  return instances.map((instance) => {
+    const { namespace = '', uid = '' } = pods.find(({ metadata }) => metadata.name === instance.id)?.metadata ?? {}
+    // A tenant can choose its pods' names. No other ID has a colon, so this one cannot replace another instance.
+    return { ...instance, id: `${namespace}:${instance.id}`, pod: { namespace, name: instance.id, uid } }
   })
 }
 
@@ -162,11 +172,11 @@ const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
  * needed.
  */
-const versionOf = ({ lan, wan, ready }: GatewayInstance): string =>
-  `${formatHostPort(lan.host, lan.port)} ${formatHostPort(wan.host, wan.port)} ${ready ? 'passing' : 'critical'}`
+const versionOf = ({ lan, wan, ready, pod }: GatewayInstance): string =>
+  `${formatHostPort(lan.host, lan.port)} ${formatHostPort(wan.host, wan.port)} ${ready ? 'passing' : 'critical'}${pod ? ` ${pod.uid}` : ''}`
 
 function registration({ kind, name, hasFastStatsTags }: GatewayService, instance: GatewayInstance): object {
-  const { node, nodeAddress, id, lan, wan, ready } = instance
+  const { node, nodeAddress, id, lan, wan, ready, pod } = instance
   const addressOf = ({ host, port }: HostPort) => ({ Address: host, Port: port })
   return {
     Node: node,
@@ -181,6 +191,8 @@ function registration({ kind, name, hasFastStatsTags }: GatewayService, instance
       ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
+        ...(pod && { 'managed-by': POD_MANAGED_BY, [POD_UID_META]: pod.uid }),
+        ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
         ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
       },
     },

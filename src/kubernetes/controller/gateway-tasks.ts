@@ -18,10 +18,11 @@ import {
   gatewayInstances,
   reconcileGatewayInstances,
 } from './gateway-catalog.ts'
+import type { WantedGateway } from './gateway-workloads.ts'
 import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
-import { type EdgeGateway, isInvited } from './settings.ts'
+import { isInvited } from './settings.ts'
 import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
 const SECOND_MS = 1_000
@@ -86,7 +87,8 @@ export class GatewayTasks {
     const everyMs = settings.apiGateways.enabled ? 30 * SECOND_MS : HOUR_MS
     return this.#tasks.start('ACL objects of gateways', everyMs, async () => {
       await Promise.all([this.#tasks.localAclReady.promise, this.#apiGatewaysKnown.promise])
-      await reconcileApiGatewayAcl(this.#tasks.management(), settings, this.#apiGateways?.wanted ?? [])
+      const inRelease = (this.#apiGateways?.wanted ?? []).filter(({ placement }) => placement === undefined)
+      await reconcileApiGatewayAcl(this.#tasks.management(), settings, inRelease)
     })
   }
 
@@ -142,7 +144,8 @@ export class GatewayTasks {
   #startEdgeGatewayTask(): Reconciler | undefined {
     const { name: prefix, namespace, release, gateways, apiGateways } = this.#tasks.settings
     if (gateways.length === 0 && !apiGateways.enabled) return undefined
-    const query = { namespace, labelSelector: `component in (${EDGE_GATEWAYS}),release=${release}` }
+    const scope = apiGateways.allNamespaces ? {} : { namespace }
+    const query = { ...scope, labelSelector: `component in (${EDGE_GATEWAYS}),release=${release}` }
     const onChange = () => task.trigger()
     const pods = new Informer<Pod>({ resource: PODS, ...query, onChange }, this.#tasks.dependencies)
     const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
@@ -150,8 +153,12 @@ export class GatewayTasks {
       await Promise.all([pods.ready, services.ready, this.#tasks.localAclReady.promise])
       const problems: unknown[] = []
       for (const gateway of this.edgeGateways) {
-        const own = pods.all.filter(({ metadata }) => metadata.labels?.['gateway'] === gateway.name)
-        const instances = edgeGatewayInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
+        const place = gateway.placement ?? { namespace, shortName: gateway.name }
+        const own = pods.all.filter(
+          ({ metadata }) => metadata.namespace === place.namespace && metadata.labels?.['gateway'] === place.shortName,
+        )
+        const service = services.get(`${prefix}-${place.shortName}`, place.namespace)
+        const instances = edgeGatewayInstances(gateway, own, service, gateway.placement !== undefined)
         // A failure for one gateway must not block the others.
         await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances).catch((error: unknown) =>
           problems.push(error),
@@ -163,7 +170,7 @@ export class GatewayTasks {
   }
 
   /** The gateways listed in the Helm values, plus those defined through the Gateway API. */
-  get edgeGateways(): readonly EdgeGateway[] {
+  get edgeGateways(): readonly WantedGateway[] {
     return [...this.#tasks.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
   }
 

@@ -1,251 +1,179 @@
 /**
- * Plans the Gateways of the Gateway API, runs their workloads, and updates the status of Gateways and GatewayClasses.
+ * Plans the Gateways and ListenerSets of the Gateway API, runs their workloads, and updates their status.
  */
-import { isDeepStrictEqual } from 'node:util'
-import type { Informer, InformerDependencies } from '../api/informer.ts'
+import { messageOf } from '#base'
+import type { InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import {
-  DEPLOYMENTS,
-  EXCLUDE_HELM_SECRETS,
-  isReady,
-  kubeTime,
-  PODS,
-  type Pod,
-  ROLES,
-  SECRETS,
-  SERVICE_ACCOUNTS,
-  SERVICES,
-  type Secret,
-  type Service,
-  secretValue,
-} from '../api/resources.ts'
+import { isReady, kubeTime, SECRETS } from '../api/resources.ts'
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
+import { addressesOf } from '../gateway-api/addresses.ts'
+import { CA_KEY, CERTIFICATE_KEYS, CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { entryKey } from '../gateway-api/entries.ts'
-import {
-  acceptedCondition,
-  GATEWAY_CLASSES,
-  GATEWAYS,
-  type Gateway,
-  type GatewayClass,
-} from '../gateway-api/objects.ts'
+import { type Placement, shortened } from '../gateway-api/gateway-names.ts'
+import { byAge, GATEWAYS, type Gateway, LISTENER_SETS, type ListenerSet } from '../gateway-api/objects.ts'
 import { type GatewayApiObjects, type GatewayApiPlan, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
-import { addressesOf, CONTROLLER_NAME, gatewayStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
-import { CONTENT_HASH_ANNOTATION, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
+import { type GatewayState, gatewayStatus, listenerSetStatus } from '../gateway-api/statuses.ts'
+import { GATEWAY_UID_ANNOTATION, portsOf } from '../gateway-api/workloads.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import { reservedNameReason } from '../registration/pod-authorization.ts'
 import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
+import { GatewayClasses } from './gateway-classes.ts'
+import { GatewayObjects } from './gateway-objects.ts'
+import { writeStatus } from './gateway-status-writer.ts'
+import { ReferencedObjects } from './referenced-objects.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
-/** Page size for listing Secrets. It is small, because a Secret can be up to 1 MiB. */
-const SECRETS_PAGE_SIZE = 20
+const MAX_FAILURE_LENGTH = 1_000
+
+/** A gateway that should exist. */
+export interface WantedGateway extends EdgeGateway {
+  /** Set if the gateway runs outside the release's namespace. Its pods then log in like injected pods. */
+  readonly placement?: Placement
+}
+
+const stays = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp === undefined
 
 export class GatewayWorkloads {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
-  readonly #classes: DiscoveredInformer<GatewayClass>
+  readonly #classes: GatewayClasses
   readonly #gateways: DiscoveredInformer<Gateway>
-  readonly #certificates: Informer<Secret>
-  /**
-   * Informers for the Kubernetes resources that make up a gateway workload. The informers watch the Helm release's
-   * whole namespace, so that objects with other owners are detected and not overwritten.
-   */
-  readonly #workloads: readonly { readonly resource: Resource; readonly cache: Informer<KubeObject> }[]
-  readonly #services: Informer<Service>
-  readonly #deployments: Informer<KubeObject>
-  readonly #pods: Informer<Pod>
-  #plan: GatewayApiPlan | undefined
-  /** UID of the Role that owns the generated workloads. */
-  #owner: string | undefined
+  readonly #listenerSets: DiscoveredInformer<ListenerSet>
+  readonly #objects: GatewayObjects
+  readonly #secrets: ReferencedObjects
+  readonly #configMaps: ReferencedObjects
+  #plans: readonly GatewayPlan[] = []
+  /** The identities of the gateways whose configuration the servers have. */
+  #published: ReadonlySet<string> = new Set()
+  /** Why the API server refused a gateway's objects in the last run, by identity. */
+  readonly #refusals = new Map<string, string>()
 
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
     this.#settings = settings
     this.#dependencies = dependencies
-    const { namespace, release } = settings
-    const local = <T extends KubeObject>(resource: Resource) => informers.watch<T>({ resource, namespace })
-    this.#classes = informers.discover(GATEWAY_CLASSES)
+    this.#classes = new GatewayClasses(settings, dependencies, informers)
     this.#gateways = informers.discover(GATEWAYS)
-    this.#services = local(SERVICES)
-    this.#deployments = local(DEPLOYMENTS)
-    // List the ServiceAccount first, since pods cannot start without their ServiceAccount.
-    this.#workloads = [
-      { resource: SERVICE_ACCOUNTS, cache: local(SERVICE_ACCOUNTS) },
-      { resource: SERVICES, cache: this.#services },
-      { resource: DEPLOYMENTS, cache: this.#deployments },
-    ]
-    const labelSelector = `component=${KIND},release=${release}`
-    this.#pods = informers.watch({ resource: PODS, namespace, labelSelector })
-    const filter = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
-    const which = { namespace, fieldSelector: EXCLUDE_HELM_SECRETS, pageSize: SECRETS_PAGE_SIZE, filter }
-    this.#certificates = informers.watch<Secret>({ resource: SECRETS, ...which })
+    this.#listenerSets = informers.discover(LISTENER_SETS)
+    this.#objects = new GatewayObjects(settings, dependencies, informers)
+    const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
+    const referenced = (resource: Resource, keys: readonly string[]) =>
+      new ReferencedObjects({ resource, keys, namespace, onChange: informers.onChange }, dependencies)
+    this.#secrets = referenced(SECRETS, CERTIFICATE_KEYS)
+    this.#configMaps = referenced(CONFIG_MAPS, [CA_KEY])
   }
 
   /** The gateways that should exist. */
-  get wanted(): readonly EdgeGateway[] {
-    return this.#deployable().map((plan) => ({ kind: KIND, name: plan.name, ports: portsOf(plan) }))
+  get wanted(): readonly WantedGateway[] {
+    return this.#deployable().map((plan) => ({
+      ...{ kind: KIND, name: plan.name, ports: portsOf(plan) },
+      ...(plan.placement.isNamespaced && { placement: plan.placement }),
+    }))
   }
 
   /** Recomputes the plan from the current Kubernetes objects. All informers must have synced. */
-  plan(shared: Pick<GatewayApiObjects, 'grants' | 'labelsOf' | 'foreignEntries'>): GatewayApiPlan {
-    this.#plan = planGateways({
-      datacenter: this.#settings.datacenter,
-      namespace: this.#settings.namespace,
-      gateways: this.#gateways.all.filter(
-        ({ spec, metadata }) =>
-          spec.gatewayClassName === this.#settings.apiGateways.className && metadata.deletionTimestamp === undefined,
-      ),
+  async plan(shared: Pick<GatewayApiObjects, 'grants' | 'labelsOf' | 'foreignEntries'>): Promise<GatewayApiPlan> {
+    const { datacenter, namespace, name: prefix, apiGateways } = this.#settings
+    const gateways = this.#gateways.all.filter((each) => stays(each) && this.#classes.isOwn(each.spec.gatewayClassName))
+    const objects: GatewayApiObjects = {
+      ...{ ...shared, datacenter, namespace, prefix, allNamespaces: apiGateways.allNamespaces, gateways },
+      listenerSets: this.#listenerSets.all.filter(stays),
       naming: namingOf(this.#settings),
-      ...shared,
-      isRunning: (name) => this.#isRunning(name),
-      addressesOf: (name) =>
-        addressesOf(this.#services.get(`${this.#settings.name}-${name}`)).map(({ value }) => value),
-      hasCertificate: (secret) => this.#certificates.get(secret) !== undefined,
-      rejectionReason: (gateway) => this.#rejectionReason(gateway),
-    })
-    return this.#plan
-  }
-
-  #isRunning(name: string): boolean {
-    const deployment = this.#deployments.get(`${this.#settings.name}-${name}`)
-    return deployment !== undefined && isWorkloadOf(this.#settings.release, deployment)
+      isRunning: (placement) => this.#objects.isRunning(placement),
+      addressesOf: (placement) => addressesOf(this.#objects.serviceOf(placement)).map(({ value }) => value),
+      secretOf: this.#secrets.get,
+      configMapOf: this.#configMaps.get,
+      rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
+    }
+    for (;;) {
+      const plan = planGateways(objects)
+      const settled = await Promise.all([this.#secrets.settle(), this.#configMaps.settle()])
+      if (settled.includes(false)) continue
+      this.#plans = plan.gateways
+      return plan
+    }
   }
 
   /**
    * Reconciles the gateway workloads with the plan. A failure for one gateway does not stop the others.
    *
-   * @param ownEntries - the config entries that the controller has stored. A gateway starts only after its own, because
-   *   it could otherwise load an entry of the same name that someone else wrote
+   * A gateway starts only after the servers have its record or its config entry, because it could otherwise load an
+   * entry of the same name that someone else wrote.
+   *
+   * @param ownEntries - the config entries that the controller has stored
+   * @param records - the identities of the gateways whose planned records are stored
    * @throws the first failure
    */
-  async run(ownEntries: ReadonlySet<string>): Promise<void> {
-    const { api } = this.#dependencies
-    const { name: prefix, namespace, release } = this.#settings
-    const owner = await this.#ownerReference()
+  async run(ownEntries: ReadonlySet<string>, records: ReadonlySet<string>): Promise<void> {
     const failures: unknown[] = []
-    const there = this.#deployable()
-    for (const plan of there) {
-      if (!this.#isRunning(plan.name) && !ownEntries.has(entryKey(KIND, plan.name))) continue
-      await this.#applyWorkloads(plan, owner).catch((error: unknown) => failures.push(error))
+    const [known, wanted] = [this.#plans, this.#deployable()]
+    const isStored = ({ name }: GatewayPlan) => records.has(name) || ownEntries.has(entryKey(KIND, name))
+    this.#published = new Set(wanted.filter(isStored).map(({ name }) => name))
+    this.#refusals.clear()
+    for (const plan of wanted) {
+      if (!this.#objects.isRunning(plan.placement) && !isStored(plan)) continue
+      await this.#objects.apply(plan).catch((error: unknown) => {
+        failures.push(error)
+        const isRefusal = kubernetesError.is(error, 'KUBE_STATUS') && Number(error.facts['statusCode']) < 429
+        if (isRefusal) this.#refusals.set(plan.name, messageOf(error).slice(0, MAX_FAILURE_LENGTH))
+      })
     }
-    const namesOf = (plans: readonly GatewayPlan[]) => new Set(plans.map(({ name }) => `${prefix}-${name}`))
-    for (const { resource, cache } of this.#workloads.toReversed()) {
-      // Retain the Service of a Gateway that is not accepted: deleting a LoadBalancer Service would permanently lose
-      // its external address.
-      const names = namesOf(resource === SERVICES ? (this.#plan?.gateways ?? []) : there)
-      for (const object of cache.all) {
-        const { name, deletionTimestamp } = object.metadata
-        if (!isWorkloadOf(release, object) || names.has(name) || deletionTimestamp) continue
-        await api.remove(resource, name, namespace).catch((error: unknown) => failures.push(error))
-      }
-    }
+    const running = wanted.filter(({ addresses }) => addresses.withholds === undefined)
+    failures.push(...(await this.#objects.prune(running, known)))
     if (failures.length > 0) throw failures[0]
   }
 
-  async #applyWorkloads(plan: GatewayPlan, owner: object): Promise<void> {
-    const { api } = this.#dependencies
-    const { namespace, release, apiGateways } = this.#settings
-    const objects = workloadsOf(apiGateways.manifests, plan, owner)
-    for (const { resource, cache } of this.#workloads) {
-      const object = objects.find(({ kind }) => kind === resource.kind)
-      if (object === undefined) continue
-      const there = cache.get(object.metadata.name, namespace)
-      // Another owner created an object with this name after the plan was computed. Leave that object unchanged; the
-      // next plan will reject the Gateway.
-      if (there !== undefined && !isWorkloadOf(release, there)) return
-      if (resource === SERVICE_ACCOUNTS) {
-        // A ServiceAccount has no fields to update.
-        if (there === undefined) await api.create(resource, object)
-      } else if (
-        there?.metadata.annotations?.[CONTENT_HASH_ANNOTATION] !==
-        object.metadata.annotations?.[CONTENT_HASH_ANNOTATION]
-      ) {
-        await api.apply(resource, object)
-      }
-    }
-  }
-
-  /** Updates the status of all GatewayClasses and Gateways. */
+  /** Updates the status of all GatewayClasses, Gateways and ListenerSets. */
   async updateStatus(): Promise<void> {
     const { api, clock } = this.#dependencies
-    const { name: prefix } = this.#settings
     const now = kubeTime(clock.wallMs())
-    const failures: unknown[] = []
-    const writeStatus = (resource: Resource, metadata: KubeObject['metadata'], status: object) =>
-      api
-        .apply<KubeObject & { readonly status: object }>(resource, { metadata, status }, 'status')
-        .catch((error: unknown) => {
-          if (!kubernetesError.is(error, 'KUBE_STATUS')) throw error
-          failures.push(error)
-        })
-    const updateIfChanged = (
-      resource: Resource,
-      { metadata, status: before = {} }: Gateway | GatewayClass,
-      status: object,
-    ) => {
-      const { name, namespace } = metadata
-      const isCurrent = Object.entries(status).every(([key, value]) =>
-        isDeepStrictEqual((before as Readonly<Record<string, unknown>>)[key] ?? [], value),
-      )
-      if (isCurrent) return
-      const target = { name, ...(namespace === undefined ? {} : { namespace }) }
-      return writeStatus(resource, target, status)
+    const refusals: (Error | undefined)[] = [...(await this.#classes.updateStatus())]
+    for (const plan of this.#plans) {
+      const state = this.#stateOf(plan)
+      const { attachedListenerSets, ...status } = gatewayStatus(plan, state, now)
+      // Older CRDs have neither ListenerSets nor this field.
+      const count = this.#listenerSets.resource && { attachedListenerSets }
+      refusals.push(await writeStatus(api, GATEWAYS, plan.gateway, { ...status, ...count }))
+      for (const set of plan.listenerSets) {
+        refusals.push(await writeStatus(api, LISTENER_SETS, set.listenerSet, listenerSetStatus(set, plan, state, now)))
+      }
     }
-    for (const each of this.#classes.all.filter(({ spec }) => spec.controllerName === CONTROLLER_NAME)) {
-      const { conditions } = (each.status ?? {}) as { readonly conditions?: Parameters<typeof withTransitionTimes>[1] }
-      const moment = { now, generation: each.metadata.generation ?? 0 }
-      await updateIfChanged(GATEWAY_CLASSES, each, {
-        conditions: withTransitionTimes([acceptedCondition()], conditions, moment),
-      })
-    }
-    for (const plan of this.#plan?.gateways ?? []) {
-      const { gateway, name } = plan
-      const hasReadyPod = this.#pods.all.some((pod) => pod.metadata.labels?.['gateway'] === name && isReady(pod))
-      const moment = { now, generation: gateway.metadata.generation ?? 0 }
-      await updateIfChanged(GATEWAYS, gateway, {
-        ...gatewayStatus(plan, this.#services.get(`${prefix}-${name}`), hasReadyPod, moment),
-      })
-    }
-    if (failures.length > 0) throw failures[0]
+    for (const refusal of refusals) if (refusal) throw refusal
   }
 
-  /**
-   * The gateways that can be deployed. Gateways without ports are left out, because Kubernetes rejects a Service
-   * without ports.
-   */
+  #stateOf({ gateway, name, placement }: GatewayPlan): GatewayState {
+    const pods = this.#objects.podsOf(placement).filter((pod) => {
+      const { [GATEWAY_UID_ANNOTATION]: uid = gateway.metadata.uid } = pod.metadata.annotations ?? {}
+      return stays(pod) && isReady(pod) && uid === gateway.metadata.uid
+    })
+    return {
+      service: this.#objects.serviceOf(placement),
+      readyPods: pods.map(({ spec }) => (spec?.volumes ?? []).flatMap(({ secret }) => secret?.secretName ?? [])),
+      isPublished: this.#published.has(name),
+      failure: this.#refusals.get(name),
+    }
+  }
+
+  /** Gateways without ports cannot be deployed, because Kubernetes rejects a Service without ports. */
   #deployable(): readonly GatewayPlan[] {
-    return (this.#plan?.gateways ?? []).filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
+    return this.#plans.filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
   }
 
-  /**
-   * Returns the reason to reject a Gateway, if any. A gateway's service identity is its name, so a Gateway is only
-   * allowed in namespaces that may join the mesh. The name must also fit a Service name: at most 63 lower-case letters,
-   * digits and hyphens.
-   */
-  #rejectionReason({ metadata: { name, namespace = '' } }: Gateway): string | undefined {
-    const { name: prefix, namespace: own, release, apiGateways, injection } = this.#settings
+  /** A gateway has a mesh identity, so a Gateway is only allowed in namespaces that may join the mesh. */
+  #rejectionReason(gateway: Gateway, placement: Placement): string | undefined {
+    const { name, namespace = '' } = gateway.metadata
+    const { namespace: own, apiGateways, injection } = this.#settings
+    const { service, isNamespaced } = placement
     if (namespace !== own && !isNamespaceAllowed(namespace, injection)) {
       return `namespace "${namespace}" is excluded from the mesh by connectInject.k8sAllowNamespaces or k8sDenyNamespaces`
     }
-    if (apiGateways.taken.includes(name)) return `the name "${name}" is already in use in the datacenter`
-    for (const { resource, cache } of this.#workloads) {
-      const there = cache.get(`${prefix}-${name}`, own)
-      if (there !== undefined && !isWorkloadOf(release, there)) {
-        return `${resource.kind} "${own}/${there.metadata.name}" already exists and was not created for a Gateway`
-      }
-    }
-    const maxLength = 62 - prefix.length
-    if (/^[a-z0-9-]+$/.test(name) && name.length <= maxLength) return undefined
-    return `the name must be at most ${maxLength} lower-case letters, digits and hyphens`
-  }
-
-  /**
-   * Returns an owner reference to the chart's API gateway Role, so that Kubernetes garbage-collects the workloads when
-   * API gateways are disabled or the release is uninstalled.
-   */
-  async #ownerReference(): Promise<object> {
-    const { name: prefix, namespace } = this.#settings
-    const name = `${prefix}-${KIND}`
-    this.#owner ??= (await this.#dependencies.api.get(ROLES, name, namespace))?.metadata.uid
-    return { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role', name, uid: this.#owner ?? '' }
+    if (apiGateways.taken.includes(service)) return `the name "${service}" is already in use in the datacenter`
+    const problem = this.#classes.problemOf(gateway.spec.gatewayClassName) ?? this.#objects.clashOf(placement)
+    if (problem !== undefined || !isNamespaced) return problem
+    // A newer Service does not count, so that creating one cannot stop a gateway.
+    const sameName = this.#objects.foreignService(shortened(name), namespace)
+    if (sameName === undefined || byAge(gateway, sameName) < 0) return reservedNameReason(service, [])
+    return `the identity "${service}" belongs to the older Service "${namespace}/${shortened(name)}": rename the Gateway`
   }
 }

@@ -116,7 +116,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     })
 
   await context.test('a Gateway that is no longer accepted keeps its Service until it is deleted', async () => {
-    for (const change of [{ tls: { frontend: {} } }, { listeners: [{ name: 'dns', port: 53, protocol: 'UDP' }] }]) {
+    for (const change of [{ tls: { crl: {} } }, { listeners: [{ name: 'dns', port: 53, protocol: 'UDP' }] }]) {
       putGateway()
       await untilWorkloads(3)
       putGateway(change)

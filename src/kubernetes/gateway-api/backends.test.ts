@@ -61,7 +61,7 @@ test("a tenant's Gateway cannot take the identity of a service in the default na
     const spec = { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] }
     return planGateways({
       ...{ datacenter: 'dc1', namespace: 'mesh', naming: namingIn(mode), httpRoutes: [], tcpRoutes: [], grants: [] },
-      ...{ labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined },
+      ...{ labelsOf: () => ({}), rejectionReason: () => undefined },
       gateways: [{ metadata: { name: 'api', namespace }, spec }],
     }).gateways[0]?.problem
   }

@@ -87,7 +87,7 @@ const portFields = (port: BackendPort | undefined) =>
  */
 export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }: Naming): string | undefined {
   if (namespace === releaseNamespace || namespace === DEFAULT_NAMESPACE) return undefined
-  return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway: create it in the release's namespace "${releaseNamespace}", and admit routes with allowedRoutes`
+  return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway: create it in the release's namespace "${releaseNamespace}", and admit routes with allowedRoutes; or set connectInject.apiGateway.allNamespaces`
 }
 
 export function backendResolver(objects: BackendObjects): BackendResolver {

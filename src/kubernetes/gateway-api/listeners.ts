@@ -1,178 +1,196 @@
 /**
- * Validates a Gateway's listeners and translates them to the listeners of an `api-gateway` config entry. No I/O.
+ * Validates the listeners of a Gateway or ListenerSet, resolves their certificates, and finds their conflicts. No I/O.
  */
+import type { GatewayCertificate } from '#codec'
 import { hostnameCovers } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import {
+  type CertificateObjects,
+  isReferenceProblem,
+  type Referrer,
+  resolveCaBundle,
+  resolveCertificate,
+} from './certificates.ts'
 import {
   type Condition,
   condition,
   GATEWAY_GROUP,
   type Gateway,
   type GatewayListener,
-  isReferenceGranted,
-  type ObjectReference,
-  type ReferenceGrant,
   type RouteKind,
 } from './objects.ts'
 import { TLS_MAX_VERSION_OPTION, TLS_MIN_VERSION_OPTION, unsupportedListenerFields } from './supported-fields.ts'
 
-export interface CertificateObjects {
-  /** The release's namespace, where the gateways run. */
-  readonly namespace: string
-  readonly grants: readonly ReferenceGrant[]
-  /** Whether a Secret in the release's namespace contains a certificate. */
-  readonly hasCertificate: (secret: string) => boolean
-}
-
 export interface ListenerPlan {
   readonly listener: GatewayListener
+  /** Unique among the listeners of the Gateway and its ListenerSets. */
+  readonly recordName: string
   /** The route kinds that the listener accepts. */
   readonly kinds: readonly RouteKind[]
   /** Conditions that prevent the listener from being served. */
   readonly problems: readonly Condition[]
+  /** Conditions that do not. */
+  readonly warnings: readonly Condition[]
+  readonly certificates: readonly GatewayCertificate[]
+  /** PEM; empty if clients need no certificate. */
+  readonly clientCAs: string
+  readonly allowsInsecureClients: boolean
   /** The number of attached routes. */
   routes: number
 }
 
-/** For each listener protocol, the config entry protocol and the accepted route kind. */
-const PROTOCOLS: ReadonlyMap<string, { readonly entry: string; readonly kind: RouteKind; readonly tls: boolean }> =
-  new Map([
-    ['HTTP', { entry: 'http', kind: 'HTTPRoute', tls: false }],
-    ['HTTPS', { entry: 'http', kind: 'HTTPRoute', tls: true }],
-    ['TCP', { entry: 'tcp', kind: 'TCPRoute', tls: false }],
-    ['TLS', { entry: 'tcp', kind: 'TCPRoute', tls: true }],
-  ])
+const HTTP_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute']
+const PROTOCOLS: ReadonlyMap<string, { readonly isHttp: boolean; readonly tls: boolean }> = new Map([
+  ['HTTP', { isHttp: true, tls: false }],
+  ['HTTPS', { isHttp: true, tls: true }],
+  ['TCP', { isHttp: false, tls: false }],
+  ['TLS', { isHttp: false, tls: true }],
+])
 
-const versionsOf = ({ tls }: GatewayListener) => ({
+export const isHttp = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.isHttp === true
+const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.tls === true
+
+export const isSupported = (listener: GatewayListener): boolean =>
+  PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || (listener.tls?.mode ?? 'Terminate') === 'Terminate')
+
+export const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
+
+export const versionsOf = ({ tls }: GatewayListener) => ({
   MinVersion: tls?.options?.[TLS_MIN_VERSION_OPTION] ?? '',
   MaxVersion: tls?.options?.[TLS_MAX_VERSION_OPTION] ?? '',
 })
 
-export function planListeners(gateway: Gateway, objects: CertificateObjects): readonly ListenerPlan[] {
+/** Plans a Gateway's own listeners. The Gateway API rejects all that conflict, instead of picking a winner. */
+export function planListeners(gateway: Gateway, from: Referrer, objects: CertificateObjects): readonly ListenerPlan[] {
   const { listeners } = gateway.spec
   return listeners.map((listener) => {
-    const protocol = PROTOCOLS.get(listener.protocol)
-    const isAllowed = listener.allowedRoutes?.kinds?.some(
-      ({ group = GATEWAY_GROUP, kind }) => group === GATEWAY_GROUP && kind === protocol?.kind,
-    )
-    const problems = [...conflictsOf(listener, listeners), ...listenerProblems(gateway, listener, objects)]
-    return { listener, kinds: protocol && isAllowed !== false ? [protocol.kind] : [], problems, routes: 0 }
+    const plan = planListener(listener, gateway, from, objects)
+    const found = conflictOf(listener, listeners)
+    if (found === undefined) return plan
+    const message = `listener "${found.other.name}" has the same port ${found.what}`
+    const conflict = [
+      condition('Accepted', false, 'PortUnavailable', message),
+      condition('Conflicted', true, found.reason, message),
+    ]
+    return { ...plan, problems: [...conflict, ...plan.problems] }
   })
 }
 
-/** The certificate Secrets that a gateway is permitted to mount, including Secrets that do not exist yet. */
-export function permittedSecrets(gateway: Gateway, objects: CertificateObjects): readonly string[] {
-  const refs = gateway.spec.listeners.flatMap(secretsOf).filter((ref) => !secretRejection(gateway, ref, objects))
-  return [...new Set(refs.map(({ name }) => name))].sort()
-}
-
-const secretsOf = ({ protocol, tls }: GatewayListener) =>
-  PROTOCOLS.get(protocol)?.tls === true ? (tls?.certificateRefs ?? []) : []
-
-const isSupported = ({ protocol, tls }: GatewayListener): boolean =>
-  PROTOCOLS.has(protocol) && (PROTOCOLS.get(protocol)?.tls === false || (tls?.mode ?? 'Terminate') === 'Terminate')
-
-/**
- * Finds conflicts between a listener and the other listeners on its port. All listeners on a port share one Envoy
- * listener. The Gateway API requires rejecting all conflicting listeners instead of picking a winner.
- */
-function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[]): readonly Condition[] {
-  if (!isSupported(listener)) return []
-  for (const other of all) {
+/** Finds a listener that cannot share its port with this one. All listeners on a port share one Envoy listener. */
+export function conflictOf(listener: GatewayListener, others: readonly GatewayListener[]) {
+  if (!isSupported(listener)) return undefined
+  for (const other of others) {
     if (other === listener || other.port !== listener.port || !isSupported(other)) continue
-    const conflict = (reason: string, what: string) => {
-      const message = `listener "${other.name}" has the same port ${what}`
-      return [condition('Accepted', false, 'PortUnavailable', message), condition('Conflicted', true, reason, message)]
-    }
+    const conflict = (reason: string, what: string) => ({ other, reason, what })
     if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
-    if (PROTOCOLS.get(listener.protocol)?.entry === 'tcp') {
-      return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
-    }
+    if (!isHttp(listener)) return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
     if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
     if (JSON.stringify(versionsOf(other)) !== JSON.stringify(versionsOf(listener))) {
       return conflict('ProtocolConflict', 'and different TLS versions')
     }
   }
-  return []
+  return undefined
 }
 
-function* listenerProblems(
-  gateway: Gateway,
+/** Plans one listener, regardless of the others. */
+export function planListener(
   listener: GatewayListener,
+  gateway: Gateway,
+  from: Referrer,
   objects: CertificateObjects,
-): Generator<Condition> {
-  const { protocol, tls } = listener
-  const known = PROTOCOLS.get(protocol)
+): ListenerPlan {
+  const { kinds, warnings } = routeKindsOf(listener)
+  const problems = [...fieldProblems(listener)]
+  const plan = { listener, recordName: listener.name, kinds, problems, warnings, routes: 0 }
+  if (!isSupported(listener) || !hasTls(listener)) {
+    return { ...plan, certificates: [], clientCAs: '', allowsInsecureClients: false }
+  }
+  const resolved = (listener.tls?.certificateRefs ?? []).map((ref) => resolveCertificate(ref, from, objects))
+  if (resolved.length === 0) problems.push(unresolved('InvalidCertificateRef', 'tls.certificateRefs is empty'))
+  for (const { cause, message } of resolved.filter(isReferenceProblem)) {
+    problems.push(unresolved(cause === 'grant' ? 'RefNotPermitted' : 'InvalidCertificateRef', message))
+  }
+  const { conditions, ...validation } = clientValidationOf(listener.port, gateway, objects)
+  const list = validation.clientCAs === '' ? problems : warnings
+  list.push(...conditions)
+  const valid = resolved.flatMap((each) => (isReferenceProblem(each) ? [] : [[each.Name, each] as const]))
+  return { ...plan, ...validation, certificates: [...new Map(valid).values()] }
+}
+
+const unresolved = (reason: string, message: string) => condition('ResolvedRefs', false, reason, message)
+
+function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[]; warnings: Condition[] } {
+  const possible: readonly RouteKind[] = !isSupported(listener) ? [] : isHttp(listener) ? HTTP_KINDS : ['TCPRoute']
+  const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_GROUP, kind }) =>
+    group === GATEWAY_GROUP ? kind : `${kind}.${group}`,
+  )
+  const invalid = listed.find((name) => !possible.some((kind) => kind === name))
+  const message = `a listener with the protocol ${listener.protocol} cannot serve a "${invalid}"`
+  return {
+    kinds: possible.filter((kind) => listed.length === 0 || listed.includes(kind)),
+    warnings: invalid === undefined ? [] : [unresolved('InvalidRouteKinds', message)],
+  }
+}
+
+function* fieldProblems(listener: GatewayListener): Generator<Condition> {
+  const { protocol, tls, port } = listener
   const unsupported = (reason: string, what: string) => condition('Accepted', false, reason, `${what} is not supported`)
   if (!isSupported(listener)) {
-    yield unsupported('UnsupportedProtocol', known === undefined ? `protocol "${protocol}"` : `tls.mode "${tls?.mode}"`)
-    return
+    const what = PROTOCOLS.has(protocol) ? `tls.mode "${tls?.mode}"` : `protocol "${protocol}"`
+    return yield unsupported('UnsupportedProtocol', what)
   }
-  if (listener.port === SIDECAR_PORTS.ready) {
-    const message = `port ${listener.port} is reserved for the gateway's readiness probe`
-    yield condition('Accepted', false, 'PortUnavailable', message)
+  if (port === SIDECAR_PORTS.ready || port === SIDECAR_PORTS.admin) {
+    const use = port === SIDECAR_PORTS.ready ? 'readiness probe' : 'admin interface'
+    yield condition('Accepted', false, 'PortUnavailable', `port ${port} is reserved for the gateway's ${use}`)
   }
   const [field] =
-    known?.tls === false && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
+    !hasTls(listener) && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
-  const refs = secretsOf(listener)
-  if (known?.tls && refs.length === 0) yield invalidCertificate('tls.certificateRefs is empty')
-  for (const ref of refs) {
-    const rejection = secretRejection(gateway, ref, objects)
-    if (rejection) yield rejection
-    else if (!objects.hasCertificate(ref.name)) {
-      yield invalidCertificate(`Secret "${objects.namespace}/${ref.name}" does not exist or lacks tls.crt and tls.key`)
-    }
+  const { MinVersion, MaxVersion } = versionsOf(listener)
+  if (MaxVersion.startsWith('TLSv') && MinVersion.startsWith('TLSv') && MaxVersion < MinVersion) {
+    yield unsupported('UnsupportedValue', `the TLS version range from ${MinVersion} to ${MaxVersion}`)
   }
 }
 
-const invalidCertificate = (message: string) => condition('ResolvedRefs', false, 'InvalidCertificateRef', message)
+const CA_REASONS = { kind: 'InvalidCACertificateKind', grant: 'RefNotPermitted', content: 'InvalidCACertificateRef' }
+const INSECURE_MODE = 'AllowInsecureFallback'
 
-/** Returns the reason why a gateway may not use a Secret, regardless of whether the Secret exists. */
-function secretRejection(
-  { metadata: { namespace: own = '' } }: Gateway,
-  { group = '', kind = 'Secret', name, namespace: named = own }: ObjectReference,
-  { namespace, grants }: CertificateObjects,
-): Condition | undefined {
-  if (group !== '' || kind !== 'Secret')
-    return invalidCertificate(`a certificate must be in a Secret, not in a "${kind}"`)
-  if (!isReferenceGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
-    const message = `no ReferenceGrant permits the reference to Secret "${named}/${name}"`
-    return condition('ResolvedRefs', false, 'RefNotPermitted', message)
+/** Whether some port of a Gateway admits clients whose certificates are invalid. */
+export function hasInsecureFallback({ spec }: Gateway): boolean {
+  const { default: usual, perPort = [] } = spec.tls?.frontend ?? {}
+  return [usual, ...perPort.map(({ tls }) => tls)].some((each) => each?.validation?.mode === INSECURE_MODE)
+}
+
+/** Resolves the Gateway's `tls.frontend` for a port. It also applies to the listeners of ListenerSets. */
+function clientValidationOf(port: number, { metadata, spec }: Gateway, objects: CertificateObjects) {
+  const { default: usual, perPort = [] } = spec.tls?.frontend ?? {}
+  const { validation } = perPort.find((each) => each.port === port)?.tls ?? usual ?? {}
+  if (validation === undefined) return { clientCAs: '', allowsInsecureClients: false, conditions: [] }
+  const from = { kind: 'Gateway', namespace: metadata.namespace ?? '', mountsSecrets: false } as const
+  const bundles = (validation.caCertificateRefs ?? []).map((ref) => resolveCaBundle(ref, from, objects))
+  const clientCAs = bundles.map((each) => (isReferenceProblem(each) ? '' : each.pem)).join('')
+  const conditions = bundles
+    .filter(isReferenceProblem)
+    .map(({ cause, message }) => unresolved(CA_REASONS[cause], message))
+  if (clientCAs === '') {
+    const message = `spec.tls.frontend of the Gateway has no valid CA certificate for port ${port}`
+    conditions.push(condition('Accepted', false, 'NoValidCACertificate', message))
   }
-  if (named === namespace) return undefined
-  return invalidCertificate(
-    `gateways run in namespace "${namespace}" and can only mount its Secrets: create "${name}" there`,
-  )
+  return { clientCAs, allowsInsecureClients: validation.mode === INSECURE_MODE, conditions }
 }
 
-const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
-
-/**
- * For a listener that cannot be served, returns the other listener on the same port that would receive the requests for
- * the unserved listener's hostname. If such a fallback exists, the unserved listener stays in the config entry without
- * routes, so that those requests get a 404 instead of matching another namespace's routes.
- */
-export function fallbackListenerOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
-  const { port, hostname } = plan.listener
-  if (isServed(plan) || hostname === undefined) return undefined
-  const served = all.flatMap((each) => (isServed(each) && each.listener.port === port ? [each.listener] : []))
-  if (served.some((each) => each.hostname === hostname)) return undefined
-  return served.find(
-    (each) => PROTOCOLS.get(each.protocol)?.entry === 'http' && hostnameCovers(each.hostname ?? '', hostname),
-  )
-}
-
-/** Builds the `Listeners` field of the config entry. */
-export function apiGatewayListenerFields(all: readonly ListenerPlan[]): readonly object[] {
-  const hosts = new Set<string>()
-  return all.flatMap((plan) => {
-    const { name, hostname = '', port } = plan.listener
-    const source = isServed(plan) ? plan.listener : fallbackListenerOf(plan, all)
-    if (source === undefined || hosts.has(`${hostname}:${port}`)) return []
-    hosts.add(`${hostname}:${port}`)
-    const Certificates = secretsOf(source).map((secret) => ({ Kind: 'file-system-certificate', Name: secret.name }))
-    const Protocol = PROTOCOLS.get(source.protocol)?.entry
-    return [{ Name: name, Hostname: hostname, Port: port, Protocol, TLS: { Certificates, ...versionsOf(source) } }]
-  })
+/** Adds a warning to each HTTPS listener that can match the same hostname as another one on its port. */
+export function withOverlapWarning(plan: ListenerPlan, all: readonly ListenerPlan[]): ListenerPlan {
+  const { protocol, port, hostname = '' } = plan.listener
+  const overlaps = (other: ListenerPlan) => {
+    const { port: otherPort, hostname: name = '' } = other.listener
+    if (otherPort !== port || name === hostname || !isServed(other)) return false
+    return hostnameCovers(name, hostname) || hostnameCovers(hostname, name)
+  }
+  if (protocol !== 'HTTPS' || !isServed(plan) || !all.some(overlaps)) return plan
+  const message = `the hostname overlaps with that of another listener on port ${port}`
+  return {
+    ...plan,
+    warnings: [...plan.warnings, condition('OverlappingTLSConfig', true, 'OverlappingHostnames', message)],
+  }
 }

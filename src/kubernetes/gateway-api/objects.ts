@@ -12,6 +12,7 @@ export const gatewayApiResource = (plural: string, kind: string, version = 'v1',
 })
 export const GATEWAY_CLASSES = gatewayApiResource('gatewayclasses', 'GatewayClass', 'v1', false)
 export const GATEWAYS = gatewayApiResource('gateways', 'Gateway')
+export const LISTENER_SETS = gatewayApiResource('listenersets', 'ListenerSet')
 export const REFERENCE_GRANTS = gatewayApiResource('referencegrants', 'ReferenceGrant', 'v1beta1')
 
 /** A reference to another object. The default namespace is the referring object's. */
@@ -72,11 +73,23 @@ export const ignoredFieldsConditions = (fields: readonly string[]): readonly Con
 
 export type RouteKind = 'HTTPRoute' | 'GRPCRoute' | 'TCPRoute'
 
+interface FrontendTls {
+  readonly validation?: { readonly caCertificateRefs?: readonly ObjectReference[]; readonly mode?: string }
+}
+
 export interface Gateway extends KubeObject {
   readonly spec: {
     readonly gatewayClassName: string
     readonly listeners: readonly GatewayListener[]
     readonly addresses?: readonly { readonly type?: string; readonly value?: string }[]
+    readonly allowedListeners?: { readonly namespaces?: { readonly from?: string; readonly selector?: LabelSelector } }
+    readonly tls?: {
+      readonly backend?: { readonly clientCertificateRef?: ObjectReference }
+      readonly frontend?: {
+        readonly default?: FrontendTls
+        readonly perPort?: readonly { readonly port: number; readonly tls?: FrontendTls }[]
+      }
+    }
     readonly infrastructure?: {
       readonly labels?: Readonly<Record<string, string>>
       readonly annotations?: Readonly<Record<string, string>>
@@ -85,8 +98,14 @@ export interface Gateway extends KubeObject {
   readonly status?: object
 }
 
+/** Listeners that are added to a Gateway. */
+export interface ListenerSet extends KubeObject {
+  readonly spec: { readonly parentRef: ObjectReference; readonly listeners: readonly GatewayListener[] }
+  readonly status?: object
+}
+
 export interface GatewayClass extends KubeObject {
-  readonly spec: { readonly controllerName: string }
+  readonly spec: { readonly controllerName: string; readonly parametersRef?: object }
   readonly status?: object
 }
 

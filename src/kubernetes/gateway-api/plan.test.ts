@@ -7,6 +7,7 @@ import type { ApiGateway } from '#codec'
 import type { Gateway, GatewayListener } from './objects.ts'
 import { type GatewayApiObjects, planGateways } from './plan.ts'
 import { gatewayStatus } from './statuses.ts'
+import { secretsWith } from './testing/certificates.ts'
 import { portsOf, workloadsOf } from './workloads.ts'
 
 const gateway = (name: string, listeners: readonly GatewayListener[], namespace = 'edge', age = 1): Gateway => ({
@@ -23,7 +24,7 @@ const HTTP: GatewayListener = {
 const planned = (objects: Partial<GatewayApiObjects>) =>
   planGateways({
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])] },
-    ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined, ...objects },
+    ...{ grants: [], labelsOf: () => ({}), secretOf: secretsWith(), rejectionReason: () => undefined, ...objects },
   })
 const namesOf = ({ entries }: ReturnType<typeof planned>) =>
   entries.map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)
@@ -36,11 +37,9 @@ test('a listener with TLS is served with its certificate or not at all', () => {
     without.gateways[0]?.listeners[0]?.problems[0]?.message ?? '',
     /Secret "consul\/shop-tls" does not exist/,
   )
-  const plan = planned({ ...inRelease, hasCertificate: (name) => name === 'shop-tls' })
+  const plan = planned({ ...inRelease, secretOf: secretsWith('consul/shop-tls') })
   assert.deepEqual(plan.gateways[0]?.secrets, ['shop-tls'])
   assert.deepEqual(namesOf(plan), ['file-system-certificate/shop-tls', 'api-gateway/api'])
-  const elsewhere = planned({ gateways: [gateway('api', [listener], 'shop')], hasCertificate: () => true })
-  assert.match(elsewhere.gateways[0]?.listeners[0]?.problems[0]?.message ?? '', /gateways run in namespace "consul"/)
 })
 
 test('of two Gateways with the same name, the older is served and the newer reports why it is not', () => {
@@ -65,9 +64,14 @@ const HTTPS = { ...HTTP, name: 'https', port: 443, protocol: 'HTTPS', tls: TLS }
 /** Plans one Gateway, and returns its plan, its failing conditions and its entry's listeners. */
 function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
   const { metadata, spec: usual } = gateway('api', [HTTPS], 'consul')
-  const all = planned({ gateways: [{ metadata, spec: { ...usual, ...spec } }], hasCertificate: () => true, ...objects })
+  const all = planned({
+    gateways: [{ metadata, spec: { ...usual, ...spec } }],
+    secretOf: secretsWith('consul/cert'),
+    ...objects,
+  })
   const plan = all.gateways[0] ?? assert.fail()
-  const status = gatewayStatus(plan, { metadata, spec: { clusterIP: '10.0.0.1' } }, true, { now: '', generation: 1 })
+  const service = { metadata, spec: { clusterIP: '10.0.0.1' } }
+  const status = gatewayStatus(plan, { service, readyPods: [['cert']], isPublished: true }, '')
   const wrong = [status, ...(status.listeners ?? [])]
     .flatMap(({ conditions }) => conditions)
     .filter(({ type, status: is }) => type !== 'Programmed' && (is === 'True') === (type === 'Conflicted'))
@@ -84,7 +88,7 @@ test('a Gateway or listener with an unsupported field that may restrict access i
       /tls.frontendValidation is not supported/,
     ],
     [withTls({ options: { 'example.com/mtls': 'on' } }), /tls.options "example.com\/mtls: on"/],
-    [{ tls: { frontend: {} } }, /^Accepted Invalid: spec.tls.frontend is not supported/],
+    [{ tls: { crl: {} } }, /^Accepted Invalid: spec.tls.crl is not supported/],
     [{ addresses: [{ type: 'NamedAddress', value: 'a' }] }, /^Accepted UnsupportedAddress/],
     [{ addresses: [{ value: '10.0.0.7' }] }, /^Accepted UnsupportedAddress/],
     [{ infrastructure: { parametersRef: { name: 'a' } } }, /^Accepted InvalidParameters/],
@@ -119,7 +123,7 @@ test('a Gateway with an unsupported field that restricts nothing is served, and 
   }
   const specs: readonly (readonly [object, RegExp])[] = [
     [{ infrastructure: { annotations } }, /FieldsIgnored: .*hostname.*scheme.*internal/],
-    [{ infrastructure: { labels: { team: 'shop' } }, backendTLS: {} }, /FieldsIgnored: .*labels, spec.backendTLS/],
+    [{ infrastructure: { labels: { team: 'shop' } }, backendTLS: {} }, /FieldsIgnored: .*backendTLS, .*labels "team"/],
     [{ listeners: [{ ...HTTPS, tls: { ...TLS, options: { 'example.com/alpn': 'h2' } } }] }, /FieldsIgnored: .*alpn/],
     [{ addresses: [{ value: '10.0.0.1' }] }, /^$/],
   ]
@@ -130,7 +134,10 @@ test('a Gateway with an unsupported field that restricts nothing is served, and 
     const [made] = workloadsOf([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
     assert.deepEqual(Object.keys(made?.metadata.annotations ?? {}), ['hanse/content'])
   }
-  const { listeners, status } = gatewayWith({ addresses: [{ value: '203.0.113.7' }] })
+  const { listeners, status } = gatewayWith(
+    { addresses: [{ value: '203.0.113.7' }] },
+    { addressesOf: () => ['10.0.0.1'] },
+  )
   assert.deepEqual([listeners.length, status.conditions[1]?.reason], [1, 'AddressNotUsable'])
 })
 

@@ -1,57 +1,69 @@
 /**
- * Translates Gateway API Gateways to config entries and status conditions. No I/O.
+ * Translates Gateways and their ListenerSets to KubernetesGateway records, config entries and conditions. No I/O.
  *
- * A mesh API gateway is named after its Gateway object, and intentions refer to the gateway by that name. If several
- * Gateways share a name, the oldest wins.
+ * Intentions refer to a gateway by its mesh identity. If several Gateways have the same identity, the oldest wins.
  */
 import { messageOf } from '#base'
-import type { ConfigEntry, KubernetesGateway } from '#codec'
+import { type ConfigEntry, type GatewayCertificate, KubernetesGateway } from '#codec'
+import { GATEWAY_API_LIMITS, kubernetesGatewayEnvoyProblem, kubernetesGatewayProblem } from '#mesh'
 import type { Naming } from '../definitions/naming.ts'
+import { type AddressPlan, planAddresses } from './addresses.ts'
 import { gatewayNamespaceProblem } from './backends.ts'
+import { CERTIFICATES_MOUNT_PATH, isReferenceProblem, type Referrer, resolveCertificate } from './certificates.ts'
 import { assertEnvoyAccepts, type EntryContext, entry, entryKey, rejectTaken } from './entries.ts'
+import { type Placement, placementOf } from './gateway-names.ts'
 import {
-  apiGatewayListenerFields,
-  type CertificateObjects,
-  fallbackListenerOf,
-  type ListenerPlan,
-  permittedSecrets,
-  planListeners,
-} from './listeners.ts'
-import { byAge, type Gateway, type NamespaceLabelLookup } from './objects.ts'
+  type ListenerSetObjects,
+  type ListenerSetPlan,
+  parentKeyOf,
+  planListenerSets,
+  refusedListenerSet,
+} from './listener-sets.ts'
+import { isServed, type ListenerPlan, planListeners, withOverlapWarning } from './listeners.ts'
+import { byAge, type Condition, condition, type Gateway, type ListenerSet } from './objects.ts'
 import type { RouteParent } from './route-parents.ts'
-import { lacksPrivateAddress, unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
-
-/** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
-export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
+import { certificatesOf, entryListener, fitsEntry, recordListener, servedListeners } from './served-listeners.ts'
+import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
 /** All inputs of planGateways(). */
-export interface GatewayApiObjects extends EntryContext, CertificateObjects {
+export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
   /** Flat by default. */
   readonly naming?: Naming
-  /** The Gateways of this release's GatewayClass. */
+  /** The name prefix of the release's objects; by default the chart's. */
+  readonly prefix?: string
+  /** The Gateways of this release's GatewayClasses. */
   readonly gateways: readonly Gateway[]
-  readonly labelsOf: NamespaceLabelLookup
+  readonly listenerSets?: readonly ListenerSet[]
   /** Returns the reason to reject a Gateway, if any. */
-  readonly rejectionReason: (gateway: Gateway) => string | undefined
-  /** Whether the named gateway has a Deployment. */
-  readonly isRunning?: (name: string) => boolean
-  /** Returns the addresses of the named gateway's Service. */
-  readonly addressesOf?: (name: string) => readonly string[]
+  readonly rejectionReason: (gateway: Gateway, placement: Placement) => string | undefined
+  /** Whether a gateway has a Deployment. */
+  readonly isRunning?: (placement: Placement) => boolean
+  /** Returns the addresses of a gateway's Service. */
+  readonly addressesOf?: (placement: Placement) => readonly string[]
 }
 
 export interface GatewayPlan {
   readonly gateway: Gateway
+  /** The gateway's mesh identity. */
   readonly name: string
+  readonly placement: Placement
   /** Why the Gateway is rejected; undefined if it is accepted. */
   readonly problem: string | undefined
   /** The `reason` of the `Accepted` condition if the Gateway is rejected. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
   /** The Gateway's fields that are set but have no effect. */
   readonly ignored: readonly string[]
-  /** The `api-gateway` config entry; undefined if the Gateway is rejected. */
-  readonly entry: ConfigEntry | undefined
+  readonly addresses: AddressPlan
+  /** The Gateway's own listeners. */
   readonly listeners: readonly ListenerPlan[]
-  /** Names of the certificate Secrets to mount, including those that do not exist yet. */
+  readonly listenerSets: readonly ListenerSetPlan[]
+  /** The `ResolvedRefs` condition if the backend client certificate cannot be used. */
+  readonly unresolved: Condition | undefined
+  /** Undefined if the Gateway is rejected. */
+  readonly record: KubernetesGateway | undefined
+  /** The `api-gateway` config entry, for servers and datacenters that know no records. */
+  readonly entry: ConfigEntry | undefined
+  /** Names of the Secrets that the gateway's pods mount. */
   readonly secrets: readonly string[]
 }
 
@@ -63,86 +75,184 @@ export interface GatewayApiPlan {
   readonly entries: readonly ConfigEntry[]
 }
 
-/** Computes the config entries and statuses for all Gateways. */
+/** Computes the records, config entries and statuses for all Gateways. */
 export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
-  const owners = new Set<string>()
+  const listenerSets = Map.groupBy(objects.listenerSets ?? [], parentKeyOf)
+  const claims = new NameClaims()
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
-    const { name } = gateway.metadata
-    const isTaken = owners.has(name)
-    const { naming } = objects
-    const misplaced =
-      naming?.mode === 'qualified' ? gatewayNamespaceProblem(gateway.metadata.namespace ?? '', naming) : undefined
-    const rejection = objects.rejectionReason(gateway) ?? misplaced
+    const { name, namespace = '' } = gateway.metadata
+    const placement = placementOf(gateway, { prefix: 'consul', ...objects })
     // A rejected Gateway does not reserve its name.
-    if (rejection === undefined) owners.add(name)
-    const problem =
-      rejection ?? (isTaken ? `an older Gateway in another namespace is already named "${name}"` : undefined)
-    return gatewayPlan(gateway, problem, objects)
+    const rejection =
+      objects.rejectionReason(gateway, placement) ??
+      namespaceProblem(namespace, objects) ??
+      claims.claim(namespace, placement)
+    return gatewayPlan(gateway, placement, listenerSets.get(`${namespace}/${name}`) ?? [], rejection, objects)
   })
-  const there = gateways.filter(({ problem }) => problem === undefined)
+  const withEntry = gateways.filter((plan) => plan.entry !== undefined)
   return {
     gateways,
-    parents: gateways.map(routeParentOf),
-    records: [],
+    parents: gateways.flatMap(routeParentsOf),
+    records: gateways.flatMap(({ record }) => record ?? []),
     entries: [
-      ...[...new Set(there.flatMap(({ secrets }) => secrets))]
-        .filter(objects.hasCertificate)
-        .map((secret) => certificateEntry(secret, objects)),
-      ...there.flatMap(({ entry }) => entry ?? []),
+      ...[...new Set(withEntry.flatMap(({ secrets }) => secrets))].map((secret) => certificateEntry(secret, objects)),
+      ...withEntry.flatMap(({ entry }) => entry ?? []),
     ],
   }
 }
 
-const routeParentOf = ({ gateway, name, problem, listeners, entry }: GatewayPlan): RouteParent => ({
-  kind: 'Gateway',
-  namespace: gateway.metadata.namespace ?? '',
-  name: gateway.metadata.name,
-  problem,
-  service: name,
-  listeners: listeners.map((plan) => ({
-    plan,
-    recordName: plan.problems.length === 0 ? plan.listener.name : undefined,
-    isInEntry: entry !== undefined && fallbackListenerOf(plan, listeners) === undefined,
-  })),
-})
+const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiObjects): string | undefined =>
+  naming?.mode === 'qualified' && !allNamespaces ? gatewayNamespaceProblem(namespace, naming) : undefined
 
-function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: GatewayApiObjects): GatewayPlan {
-  const { name } = gateway.metadata
-  const listeners = planListeners(gateway, objects)
-  const fields = unsupportedGatewayFields(gateway)
-  const ignored = [
-    ...fields.ignored,
-    ...listeners.flatMap(({ listener }) => unsupportedListenerFields(listener).ignored),
-  ]
-  const plan = { gateway, name, listeners, ignored, secrets: permittedSecrets(gateway, objects) }
-  const rejected = (reason: GatewayPlan['reason'], problem: string) => ({ ...plan, reason, problem, entry: undefined })
-  if (rejection !== undefined) return rejected('Invalid', rejection)
-  if (lacksPrivateAddress(gateway, objects.addressesOf?.(name) ?? [])) {
-    const problem =
-      'a private or named address in spec.addresses is not supported: request an internal load balancer in spec.infrastructure.annotations'
-    return rejected('UnsupportedAddress', problem)
+/** The identities and object names of the older Gateways. */
+class NameClaims {
+  readonly #services = new Set<string>()
+  readonly #objects = new Set<string>()
+  readonly #counts = new Map<string, number>()
+
+  /** @returns why the Gateway cannot have its names */
+  claim(namespace: string, { service, namespace: place, objectName, isNamespaced }: Placement): string | undefined {
+    if (this.#services.has(service) || this.#objects.has(`${place}/${objectName}`)) {
+      return isNamespaced
+        ? `an older Gateway already has the identity "${service}" or the objects "${objectName}"`
+        : `an older Gateway in another namespace is already named "${service}"`
+    }
+    const { gateways, gatewaysPerNamespace } = GATEWAY_API_LIMITS
+    const count = this.#counts.get(namespace) ?? 0
+    if (count >= gatewaysPerNamespace || this.#services.size >= gateways) {
+      return `the limit is ${gatewaysPerNamespace} Gateways in a namespace and ${gateways} in the cluster`
+    }
+    this.#services.add(service)
+    this.#objects.add(`${place}/${objectName}`)
+    this.#counts.set(namespace, count + 1)
+    return undefined
   }
+}
+
+function routeParentsOf({
+  gateway,
+  name,
+  problem,
+  listeners,
+  listenerSets,
+  entry,
+}: GatewayPlan): readonly RouteParent[] {
+  const shadowed = servedListeners(listeners, fitsEntry).flatMap(({ plan, source }) => (plan === source ? [] : [plan]))
+  const parentListeners = (plans: readonly ListenerPlan[], hasEntry: boolean) =>
+    plans.map((plan) => ({
+      plan,
+      recordName: isServed(plan) ? plan.recordName : undefined,
+      isInEntry: hasEntry && !shadowed.includes(plan),
+    }))
+  const named = ({ metadata }: Gateway | ListenerSet) => ({
+    ...{ namespace: metadata.namespace ?? '', name: metadata.name, service: name },
+  })
+  return [
+    { kind: 'Gateway', ...named(gateway), problem, listeners: parentListeners(listeners, entry !== undefined) },
+    ...listenerSets.map((plan) => ({
+      ...({ kind: 'ListenerSet', ...named(plan.listenerSet), problem: plan.refusal?.message } as const),
+      listeners: parentListeners(plan.listeners, false),
+    })),
+  ]
+}
+
+function gatewayPlan(
+  gateway: Gateway,
+  placement: Placement,
+  listenerSets: readonly ListenerSet[],
+  rejection: string | undefined,
+  objects: GatewayApiObjects,
+): GatewayPlan {
+  const { service: name, isNamespaced } = placement
+  const from = { kind: 'Gateway', namespace: gateway.metadata.namespace ?? '', mountsSecrets: !isNamespaced } as const
+  // A Gateway that is rejected outright must not make the controller read Secrets.
+  const unread = (namespace: string, name: string) => `"${namespace}/${name}" is not read for a rejected Gateway`
+  const readable = rejection === undefined ? objects : { ...objects, secretOf: unread, configMapOf: unread }
+  const own = planListeners(gateway, from, readable)
+  const fields = unsupportedGatewayFields(gateway, isNamespaced)
+  const ignored = [...fields.ignored, ...own.flatMap(({ listener }) => unsupportedListenerFields(listener).ignored)]
+  const isRunning = objects.isRunning?.(placement) === true
+  const assigned = objects.addressesOf?.(placement) ?? []
+  const addresses = planAddresses(gateway, assigned, { mayRequest: isNamespaced, isRunning })
+  const { certificate, unresolved } = clientCertificateOf(gateway, from, readable)
+  const plan = { gateway, name, placement, ignored, addresses, unresolved }
+  const rejected = (reason: GatewayPlan['reason'], problem: string): GatewayPlan => ({
+    ...{ ...plan, reason, problem, listeners: own, record: undefined, entry: undefined, secrets: [] },
+    listenerSets: listenerSets.map((each) =>
+      refusedListenerSet(each, 'ParentNotAccepted', 'the Gateway is not accepted'),
+    ),
+  })
+  if (rejection !== undefined) return rejected('Invalid', rejection)
+  if (addresses.rejection !== undefined) return rejected('UnsupportedAddress', addresses.rejection)
   const [field] = fields.rejected
   if (field !== undefined) {
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
+  const sets = planListenerSets(gateway, own, listenerSets, objects)
+  const all = [...own, ...sets.flatMap(({ listeners }) => listeners)]
+  const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withOverlapWarning(each, all))
   try {
     // Reject the Gateway if someone else wrote an `api-gateway` config entry with the same name, because routes bind to
     // a gateway by name alone. A gateway that is already running is exempt: the entry may come from the same Gateway in
     // another cluster, or an operator may have taken the entry over.
-    if (objects.isRunning?.(name) !== true) rejectTaken('api-gateway', name, objects)
+    if (!isRunning) rejectTaken('api-gateway', name, objects)
     else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
       ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')
     }
-    const made = assertEnvoyAccepts(
-      gateway,
-      entry('api-gateway', name, { Listeners: apiGatewayListenerFields(listeners) }, objects),
-      objects,
-    )
-    return { ...plan, reason: 'Invalid', problem: undefined, entry: made }
+    const record = recordOf(gateway, name, all, certificate)
+    return {
+      ...{ ...plan, reason: 'Invalid', problem: undefined, record, listeners: warned(own) },
+      listenerSets: sets.map((each) => ({ ...each, listeners: warned(each.listeners) })),
+      entry: isNamespaced ? undefined : entryOf(gateway, name, own, objects),
+      secrets: (record.Certificates ?? []).flatMap(({ Name, AreFiles }) => (AreFiles ? [Name] : [])).sort(),
+    }
   } catch (error) {
     return rejected('Invalid', messageOf(error))
   }
+}
+
+/** Resolves the certificate that a gateway presents to backends that have a BackendTLSPolicy. */
+function clientCertificateOf({ spec }: Gateway, from: Referrer, objects: GatewayApiObjects) {
+  const ref = spec.tls?.backend?.clientCertificateRef
+  const resolved = ref && resolveCertificate(ref, from, objects)
+  if (resolved === undefined || !isReferenceProblem(resolved)) return { certificate: resolved, unresolved: undefined }
+  const reason = resolved.cause === 'grant' ? 'RefNotPermitted' : 'InvalidClientCertificateRef'
+  return { certificate: undefined, unresolved: condition('ResolvedRefs', false, reason, resolved.message) }
+}
+
+/** @throws why the servers would reject the record */
+function recordOf(
+  { metadata }: Gateway,
+  Service: string,
+  listeners: readonly ListenerPlan[],
+  clientCertificate: GatewayCertificate | undefined,
+): KubernetesGateway {
+  const served = servedListeners(listeners)
+  const certificates = [...certificatesOf(served), ...(clientCertificate ? [clientCertificate] : [])]
+  const record = KubernetesGateway.of({
+    ...{ Service, Namespace: metadata.namespace ?? '', Name: metadata.name },
+    Listeners: served.map(recordListener),
+    Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
+    ClientCertificate: clientCertificate?.Name ?? '',
+  })
+  // The certificates have been checked, and those results are cached.
+  const Listeners = record.Listeners?.map((each) => ({ ...each, Certificates: [], ClientCAs: '' })) ?? null
+  const problem =
+    kubernetesGatewayProblem(record) ??
+    kubernetesGatewayEnvoyProblem({ ...record, Listeners, Certificates: [], ClientCertificate: '' })
+  if (problem !== undefined) throw new Error(problem)
+  return record
+}
+
+/** @throws ENTRY_INVALID; why Envoy would reject the entry */
+function entryOf(
+  gateway: Gateway,
+  name: string,
+  own: readonly ListenerPlan[],
+  objects: GatewayApiObjects,
+): ConfigEntry {
+  const Listeners = servedListeners(own, fitsEntry).map(entryListener)
+  return assertEnvoyAccepts(gateway, entry('api-gateway', name, { Listeners }, objects), objects)
 }
 
 const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEntry =>

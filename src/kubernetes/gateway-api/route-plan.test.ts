@@ -30,7 +30,7 @@ type Objects = Partial<GatewayApiObjects & RouteObjects & Record<'httpRoutes' | 
 const planned = (objects: Objects) => {
   const all = {
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])], httpRoutes: [], tcpRoutes: [] },
-    ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined, ...objects },
+    ...{ grants: [], labelsOf: () => ({}), rejectionReason: () => undefined, ...objects },
   }
   const { gateways, parents, entries } = planGateways(all)
   const made = planRoutes(parents, {

@@ -1,11 +1,21 @@
 /**
- * Computes the status of Gateways, so that standard Kubernetes tools show whether they work. No I/O.
+ * Computes the status of Gateways and ListenerSets, so that standard Kubernetes tools show whether they work. No I/O.
  *
  * Source: the reference of the Gateway API, its standard conditions and their reasons.
  */
 import type { Service } from '../api/resources.ts'
-import type { ListenerPlan } from './listeners.ts'
-import { acceptedCondition, type Condition, condition, GATEWAY_GROUP, ignoredFieldsConditions } from './objects.ts'
+import { addressesOf } from './addresses.ts'
+import type { ListenerSetPlan } from './listener-sets.ts'
+import { hasInsecureFallback, isServed, type ListenerPlan } from './listeners.ts'
+import {
+  acceptedCondition,
+  type Condition,
+  condition,
+  GATEWAY_GROUP,
+  type Gateway,
+  ignoredFieldsConditions,
+  type ListenerSet,
+} from './objects.ts'
 import type { GatewayPlan } from './plan.ts'
 
 /** The `controllerName` in GatewayClasses; the same as Consul's. */
@@ -30,90 +40,153 @@ export function withTransitionTimes(
   })
 }
 
-interface GatewayStatus {
-  readonly addresses?: readonly object[]
+export interface ListenersStatus {
   readonly conditions: readonly Condition[]
-  readonly listeners?: readonly { readonly name: string; readonly conditions: readonly Condition[] }[]
+  readonly listeners: readonly { readonly name: string; readonly conditions: readonly Condition[] }[]
 }
 
-/**
- * @param service - the gateway's Service, which provides its address
- * @param isReady - whether any of the gateway's pods is ready
- */
-export function gatewayStatus(
-  gatewayPlan: GatewayPlan,
-  service: Service | undefined,
-  isReady: boolean,
-  moment: ConditionObservation,
-): GatewayStatus {
-  const { gateway, problem, listeners } = gatewayPlan
-  const before = gateway.status as GatewayStatus | undefined
-  const addresses = addressesOf(service)
-  const programmed = programmedOf(problem, addresses, isReady)
-  const missing = gateway.spec.addresses?.find(({ value }) => value && !addresses.some((each) => each.value === value))
+/** What exists of a gateway. */
+export interface GatewayState {
+  /** The gateway's Service, which provides its address. */
+  readonly service: Service | undefined
+  /** For each ready pod, the Secrets that it mounts. */
+  readonly readyPods: readonly (readonly string[])[]
+  /** Whether the servers are known to have the planned listeners. */
+  readonly isPublished: boolean
+  /** Why the controller could not write the gateway's Kubernetes objects. */
+  readonly failure?: string | undefined
+}
+
+const notProgrammed = (reason: string, message: string) => condition('Programmed', false, reason, message)
+const NO_LISTENER = 'no listener can be served'
+const UNPUBLISHED = notProgrammed('Pending', 'the servers do not have the configuration yet')
+
+export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: string) {
+  const { gateway, problem, listeners, listenerSets, unresolved } = plan
+  const invalid = listeners.find((each) => conditionOf(each, 'ResolvedRefs'))
   const conditions = [
-    acceptedOf(gatewayPlan),
-    missing && programmed.status === 'True'
-      ? condition(
-          'Programmed',
-          false,
-          'AddressNotUsable',
-          `spec.addresses has no effect: the gateway is served at the address of its Service, not at ${missing.value}`,
-        )
-      : programmed,
-    ...ignoredFieldsConditions(gatewayPlan.ignored),
+    acceptedOf(plan),
+    programmedOf(plan, state),
+    unresolved ??
+      (invalid
+        ? condition('ResolvedRefs', false, 'ListenersNotResolved', `see listener "${invalid.listener.name}"`)
+        : condition('ResolvedRefs', true, 'ResolvedRefs')),
+    ...(hasInsecureFallback(gateway)
+      ? [condition('InsecureFrontendValidationMode', true, 'ConfigurationChanged', 'clients need no valid certificate')]
+      : []),
+    ...ignoredFieldsConditions(plan.ignored),
   ]
   return {
-    addresses: problem === undefined ? addresses : [],
-    conditions: withTransitionTimes(conditions, before?.conditions, moment),
-    listeners: listeners.map((plan) => {
-      const { name } = plan.listener
-      const old = before?.listeners?.find((each) => each.name === name)
+    addresses: problem === undefined && plan.addresses.withholds === undefined ? addressesOf(state.service) : [],
+    attachedListenerSets: listenerSets.filter((each) => each.listeners.some(isServed)).length,
+    ...statusOf(gateway, conditions, listeners, plan, state, now),
+  }
+}
+
+export function listenerSetStatus(set: ListenerSetPlan, plan: GatewayPlan, state: GatewayState, now: string) {
+  const accepted = set.refusal ?? listenersAccepted(set.listeners, set.listeners)
+  const programmed = programmedOf(plan, state)
+  const conditions = [
+    accepted,
+    accepted.status === 'False' ? notProgrammed(accepted.reason, accepted.message) : asPending(programmed),
+    ...ignoredFieldsConditions(set.ignored),
+  ]
+  return statusOf(set.listenerSet, conditions, set.listeners, plan, state, now)
+}
+
+/** Only a Gateway has reasons about addresses and resources. */
+const asPending = (programmed: Condition): Condition =>
+  programmed.status === 'True' || programmed.reason === 'Invalid' ? programmed : { ...programmed, reason: 'Pending' }
+
+function statusOf(
+  { metadata, status }: Gateway | ListenerSet,
+  conditions: readonly Condition[],
+  listeners: readonly ListenerPlan[],
+  plan: GatewayPlan,
+  state: GatewayState,
+  now: string,
+): ListenersStatus {
+  const before = (status ?? {}) as Partial<ListenersStatus>
+  const moment = { now, generation: metadata.generation ?? 0 }
+  const observed = (wanted: readonly Condition[], old: readonly Condition[] | undefined) => {
+    // A controller that has just started, or cannot reach the servers, does not know that anything was lost.
+    const known = old?.find(
+      (each) => each.type === 'Programmed' && each.status === 'True' && each.observedGeneration === moment.generation,
+    )
+    const isUnknown = ({ message }: Condition) => message === UNPUBLISHED.message
+    return withTransitionTimes(
+      wanted.map((each) => (known && isUnknown(each) ? known : each)),
+      old,
+      moment,
+    )
+  }
+  const programmed = asPending(programmedOf(plan, state))
+  return {
+    conditions: observed(conditions, before.conditions),
+    listeners: listeners.map((each) => {
+      const { name } = each.listener
+      const old = before.listeners?.find((other) => other.name === name)
       return {
         name,
-        supportedKinds: plan.kinds.map((kind) => ({ group: GATEWAY_GROUP, kind })),
-        attachedRoutes: plan.routes,
-        conditions: withTransitionTimes(listenerConditions(plan, programmed), old?.conditions, moment),
+        supportedKinds: each.kinds.map((kind) => ({ group: GATEWAY_GROUP, kind })),
+        attachedRoutes: each.routes,
+        conditions: observed(listenerConditions(each, programmed, state), old?.conditions),
       }
     }),
   }
 }
 
-function acceptedOf({ problem, reason, listeners }: GatewayPlan): Condition {
-  if (problem !== undefined) return { type: 'Accepted', status: 'False', reason, message: problem }
-  if (listeners.some(({ problems }) => problems.length === 0)) return acceptedCondition()
-  return { type: 'Accepted', status: 'False', reason: 'ListenersNotValid', message: 'no listener can be served' }
+const allListeners = ({ listeners, listenerSets }: GatewayPlan) => [
+  ...listeners,
+  ...listenerSets.flatMap((each) => each.listeners),
+]
+
+function acceptedOf(plan: GatewayPlan): Condition {
+  const { problem, reason, listeners, gateway, name } = plan
+  if (problem !== undefined) return condition('Accepted', false, reason, problem)
+  const accepted = listenersAccepted(listeners, allListeners(plan))
+  if (accepted.message !== '' || name === gateway.metadata.name) return accepted
+  return { ...accepted, message: `the gateway's mesh identity is "${name}"` }
 }
 
-function programmedOf(problem: string | undefined, addresses: readonly object[], isReady: boolean): Condition {
-  const not = (reason: string, message: string): Condition => ({ type: 'Programmed', status: 'False', reason, message })
-  if (problem !== undefined) return not('Invalid', problem)
-  if (!isReady) return not('Pending', 'no pod of the gateway is ready yet')
-  if (addresses.length === 0) return not('AddressNotAssigned', 'its Service has no address yet')
-  return { type: 'Programmed', status: 'True', reason: 'Programmed', message: '' }
+function listenersAccepted(own: readonly ListenerPlan[], all: readonly ListenerPlan[]): Condition {
+  if (!all.some(isServed)) return condition('Accepted', false, 'ListenersNotValid', NO_LISTENER)
+  const invalid = own.filter((each) => !isServed(each)).map(({ listener }) => `"${listener.name}"`)
+  if (invalid.length === 0) return acceptedCondition()
+  return condition('Accepted', true, 'ListenersNotValid', `listeners that are not served: ${invalid.join(', ')}`)
 }
 
-function listenerConditions({ problems }: ListenerPlan, programmed: Condition): readonly Condition[] {
-  const [problem] = problems
-  const resolved: Condition = { type: 'ResolvedRefs', status: 'True', reason: 'ResolvedRefs', message: '' }
-  if (problem === undefined) return [acceptedCondition(), resolved, programmed]
-  const invalid: Condition = { type: 'Programmed', status: 'False', reason: 'Invalid', message: problem.message }
-  const reported = (type: string) => problems.find((each) => each.type === type)
-  const conflicted = reported('Conflicted')
+function programmedOf(plan: GatewayPlan, { service, readyPods, isPublished, failure }: GatewayState): Condition {
+  if (plan.problem !== undefined) return notProgrammed('Invalid', plan.problem)
+  if (!allListeners(plan).some(isServed)) return notProgrammed('Invalid', NO_LISTENER)
+  if (failure !== undefined) return notProgrammed('NoResources', failure)
+  if (plan.addresses.unusable !== undefined) return notProgrammed('AddressNotUsable', plan.addresses.unusable)
+  if (readyPods.length === 0) return notProgrammed('Pending', 'no pod of the gateway is ready yet')
+  if (addressesOf(service).length === 0) return notProgrammed('AddressNotAssigned', 'its Service has no address yet')
+  return isPublished ? condition('Programmed', true, 'Programmed') : UNPUBLISHED
+}
+
+const conditionOf = ({ problems, warnings }: ListenerPlan, type: string) =>
+  [...problems, ...warnings].find((each) => each.type === type)
+
+function listenerConditions(
+  plan: ListenerPlan,
+  ofGateway: Condition,
+  { readyPods }: GatewayState,
+): readonly Condition[] {
+  const [problem] = plan.problems
+  const conflicted = conditionOf(plan, 'Conflicted')
+  const files = plan.certificates.filter(({ AreFiles }) => AreFiles)
+  const isMounted = readyPods.every((secrets) => files.every(({ Name }) => secrets.includes(Name)))
+  const programmed = problem
+    ? notProgrammed(conflicted?.reason === problem.reason ? problem.reason : 'Invalid', problem.message)
+    : isMounted
+      ? ofGateway
+      : notProgrammed('Pending', "the gateway's pods are being replaced to mount the certificate")
   return [
-    reported('Accepted') ?? acceptedCondition(),
-    reported('ResolvedRefs') ?? resolved,
-    invalid,
-    ...(conflicted ? [conflicted] : []),
+    conditionOf(plan, 'Accepted') ?? acceptedCondition(),
+    conditionOf(plan, 'ResolvedRefs') ?? condition('ResolvedRefs', true, 'ResolvedRefs'),
+    programmed,
+    ...[conflicted, conditionOf(plan, 'OverlappingTLSConfig')].filter((each) => each !== undefined),
   ]
-}
-
-export function addressesOf(
-  service: Service | undefined,
-): readonly { readonly type: string; readonly value: string }[] {
-  const { type, clusterIP = '' } = service?.spec ?? {}
-  if (type !== 'LoadBalancer') return clusterIP === '' ? [] : [{ type: 'IPAddress', value: clusterIP }]
-  return (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) =>
-    ip ? [{ type: 'IPAddress', value: ip }] : hostname ? [{ type: 'Hostname', value: hostname }] : [],
-  )
 }

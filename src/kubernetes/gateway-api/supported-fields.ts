@@ -5,8 +5,8 @@
  * way (fail closed), since newer Gateway API versions add more. Fields that restrict nothing are ignored and reported
  * in the status.
  */
-import { createCidrMatcher } from '#base'
-import type { Gateway, GatewayListener } from './objects.ts'
+import { infrastructureOf } from './infrastructure.ts'
+import type { Gateway, GatewayListener, ListenerSet } from './objects.ts'
 
 /**
  * A tree of allowed field names. `true` allows a field with all its nested fields; it is used where the nested fields
@@ -26,21 +26,27 @@ export const fields = (...names: readonly string[]): Fields => Object.fromEntrie
 
 export const REFERENCE = fields('group', 'kind', 'name', 'namespace')
 
+const NAMESPACES: Fields = { from: true, selector: fields('matchLabels', 'matchExpressions') }
+const FRONTEND: Fields = { validation: { caCertificateRefs: REFERENCE, mode: true } }
+
 const GATEWAY: Fields = {
-  // `allowedListeners` and `defaultScope` are not implemented but are safe to accept: ignoring them attaches fewer
-  // listeners and routes, never more.
-  ...fields('gatewayClassName', 'listeners', 'addresses', 'allowedListeners', 'defaultScope'),
-  infrastructure: { labels: 'ignored', annotations: true },
-  // Ignored, because connections to backends always use the gateway's mesh certificate.
+  // `defaultScope` is not implemented but is safe to accept: ignoring it attaches fewer routes, never more.
+  ...fields('gatewayClassName', 'listeners', 'addresses', 'defaultScope'),
+  allowedListeners: { namespaces: NAMESPACES },
+  infrastructure: fields('labels', 'annotations'),
+  // The experimental predecessor of `tls.backend`.
   backendTLS: 'ignored',
-  tls: { backend: 'ignored' },
+  tls: {
+    backend: { clientCertificateRef: REFERENCE },
+    frontend: { default: FRONTEND, perPort: { port: true, tls: FRONTEND } },
+  },
 }
 
 const LISTENER: Fields = {
   ...fields('name', 'hostname', 'port', 'protocol'),
   tls: { ...fields('mode', 'options'), certificateRefs: REFERENCE },
   allowedRoutes: {
-    namespaces: { from: true, selector: fields('matchLabels', 'matchExpressions') },
+    namespaces: NAMESPACES,
     kinds: fields('group', 'kind'),
   },
 }
@@ -82,14 +88,23 @@ function mayRestrict(key: string, value: string): boolean {
 }
 
 /** The unsupported fields of a Gateway outside its listeners. */
-export function unsupportedGatewayFields({ spec }: Gateway): UnsupportedFields {
-  const found = unlisted(spec, GATEWAY, 'spec')
-  for (const [key, value] of Object.entries(spec.infrastructure?.annotations ?? {})) {
-    if (isCopied(key, value)) continue
+export function unsupportedGatewayFields(gateway: Gateway, isNamespaced: boolean): UnsupportedFields {
+  const found = unlisted(gateway.spec, GATEWAY, 'spec')
+  const { labels = {}, annotations = {} } = gateway.spec.infrastructure ?? {}
+  const copied = infrastructureOf(gateway, isNamespaced)
+  for (const key of Object.keys(labels)) {
+    if (!Object.hasOwn(copied.labels, key)) found.ignored.push(`spec.infrastructure.labels "${key}"`)
+  }
+  for (const [key, value] of Object.entries(annotations)) {
+    if (Object.hasOwn(copied.serviceAnnotations, key)) continue
     found[mayRestrict(key, value) ? 'rejected' : 'ignored'].push(`spec.infrastructure.annotations "${key}"`)
   }
   return found
 }
+
+/** The unsupported fields of a ListenerSet outside its listeners. */
+export const unsupportedListenerSetFields = ({ spec }: ListenerSet): UnsupportedFields =>
+  unlisted(spec, { parentRef: REFERENCE, listeners: true }, 'spec')
 
 export const TLS_MIN_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_min_version'
 export const TLS_MAX_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_max_version'
@@ -104,46 +119,3 @@ export function unsupportedListenerFields(listener: GatewayListener): Unsupporte
   }
   return found
 }
-
-const isPrivate = createCidrMatcher([
-  '10.0.0.0/8',
-  '172.16.0.0/12',
-  '192.168.0.0/16',
-  '100.64.0.0/10',
-  '127.0.0.0/8',
-  'fc00::/7',
-])
-
-/**
- * Whether a Gateway's `spec.addresses` requests an address that may be private and that has not been assigned to the
- * gateway's Service. Such a Gateway must be rejected, because the Service would get a public address by default.
- */
-export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
-  (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {
-    if (type === 'Hostname' || assigned.includes(value)) return false
-    return type !== 'IPAddress' || isPrivate?.(value)
-  })
-
-/**
- * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
- * are copied from a Gateway to its Service. That Service is in the Helm release's namespace, where other annotations
- * could claim DNS names, certificates or addresses.
- */
-const SERVICE_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
-  ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],
-  ['service.beta.kubernetes.io/aws-load-balancer-scheme', /^internal$/],
-  ['service.beta.kubernetes.io/azure-load-balancer-internal', /^true$/],
-  ['service.beta.kubernetes.io/oci-load-balancer-internal', /^true$/],
-  ['service.beta.kubernetes.io/openstack-internal-load-balancer', /^true$/],
-  ['networking.gke.io/load-balancer-type', /^internal$/i],
-  ['cloud.google.com/load-balancer-type', /^internal$/i],
-  ['service.beta.kubernetes.io/load-balancer-source-ranges', /^[\da-f.:/, ]+$/i],
-])
-
-const isCopied = (key: string, value: string): boolean => SERVICE_ANNOTATIONS.get(key)?.test(value) === true
-
-/** The annotations of `spec.infrastructure` that are copied to the gateway's Service. */
-export const serviceAnnotations = ({ spec }: Gateway): Readonly<Record<string, string>> =>
-  Object.fromEntries(
-    Object.entries(spec.infrastructure?.annotations ?? {}).filter(([key, value]) => isCopied(key, value)),
-  )

@@ -2,30 +2,45 @@
  * Builds the Deployment, Service and ServiceAccount of a Gateway API gateway from the chart's templates. No I/O.
  */
 import { hash } from 'node:crypto'
-import type { KubeObject } from '../api/kube-api.ts'
-import { CERTIFICATES_MOUNT_PATH, type GatewayPlan } from './plan.ts'
-import { serviceAnnotations } from './supported-fields.ts'
+import type { KubeObject, ObjectMeta } from '../api/kube-api.ts'
+import { INJECT_KEY } from '../injection/annotations.ts'
+import type { PodServerConnection } from '../injection/injected-pod.ts'
+import { CERTIFICATES_MOUNT_PATH } from './certificates.ts'
+import { shortened } from './gateway-names.ts'
+import { infrastructureOf } from './infrastructure.ts'
+import type { GatewayPlan } from './plan.ts'
 
 /** Placeholder for the gateway's name in the templates. */
 const PLACEHOLDER = 'GATEWAY-NAME'
 /** Annotation with a hash of the desired object, used to detect whether an update is needed. */
 export const CONTENT_HASH_ANNOTATION = 'hanse/content'
+/** Annotation that tells the pods of a Gateway from those of a deleted Gateway with the same name. */
+export const GATEWAY_UID_ANNOTATION = 'hanse/gateway-uid'
+const GATEWAY_NAME_LABEL = 'gateway.networking.k8s.io/gateway-name'
+const CLASS_NAME_LABEL = 'gateway.networking.k8s.io/gateway-class-name'
+const MAX_LABEL_LENGTH = 63
 
 interface Manifest extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
 }
 
-/** The Deployment fields that are modified here. */
-interface Workload extends KubeObject {
+interface InitContainer {
+  readonly args: readonly string[]
+  readonly env: readonly { readonly name: string }[]
+}
+
+/** The fields of the Deployment's pod template that are modified here. */
+interface PodTemplate {
+  readonly metadata?: Partial<ObjectMeta>
   readonly spec: {
-    readonly template: {
-      readonly spec: {
-        readonly volumes: readonly object[]
-        readonly containers: readonly { readonly volumeMounts: readonly object[] }[]
-      }
-    }
+    readonly volumes: readonly object[]
+    readonly initContainers?: readonly InitContainer[]
+    readonly containers: readonly { readonly volumeMounts: readonly object[] }[]
   }
 }
+
+/** How a pod outside the release's namespace verifies the servers and logs in. */
+export type PodCredentials = Pick<PodServerConnection, 'caPem' | 'authMethod'>
 
 /** Whether a Kubernetes object is a gateway workload that was created by the controller of this Helm release. */
 export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
@@ -34,13 +49,15 @@ export const isWorkloadOf = (release: string, { metadata: { labels, annotations 
   annotations?.[CONTENT_HASH_ANNOTATION] !== undefined
 
 /**
- * The gateway's distinct ports. A listener whose certificate is missing still counts, so that the Service does not lose
- * its address.
+ * The gateway's distinct ports. A listener whose certificate or CA is missing still counts, so that the Service does
+ * not lose its address.
  */
-export const portsOf = ({ listeners }: GatewayPlan): readonly number[] => [
+export const portsOf = ({ listeners, listenerSets }: GatewayPlan): readonly number[] => [
   ...new Set(
-    listeners.flatMap(({ listener, problems }) =>
-      problems.some(({ type }) => type === 'Accepted') ? [] : [listener.port],
+    [...listeners, ...listenerSets.flatMap((each) => each.listeners)].flatMap(({ listener, problems }) =>
+      problems.some(({ type, reason }) => type === 'Accepted' && reason !== 'NoValidCACertificate')
+        ? []
+        : [listener.port],
     ),
   ),
 ]
@@ -51,48 +68,85 @@ export const portsOf = ({ listeners }: GatewayPlan): readonly number[] => [
  * @param manifests - the chart's templates, with a placeholder for the name
  * @param owner - owner reference for garbage collection
  */
-export function workloadsOf(manifests: readonly unknown[], plan: GatewayPlan, owner: object): readonly KubeObject[] {
-  const text = JSON.stringify(manifests).replaceAll(PLACEHOLDER, plan.name)
-  const objects: readonly Manifest[] = JSON.parse(text)
+export function workloadsOf(
+  manifests: readonly unknown[],
+  plan: GatewayPlan,
+  owner: object,
+  credentials: PodCredentials = { caPem: '', authMethod: '' },
+): readonly KubeObject[] {
+  const { shortName, namespace } = plan.placement
+  const objects: readonly Manifest[] = JSON.parse(JSON.stringify(manifests).replaceAll(PLACEHOLDER, shortName))
   return objects.map((object) => {
-    const made = withSpec(object, plan)
-    const { metadata } = made
-    const annotations = {
-      ...metadata.annotations,
-      [CONTENT_HASH_ANNOTATION]: hash('sha256', JSON.stringify([made, owner])).slice(0, 16),
-    }
+    const metadata = { ...withInfrastructure(object.metadata, plan, object.kind === 'Service'), namespace }
+    const made = { ...object, metadata, ...specOf(object, plan, credentials) }
+    const content = hash('sha256', JSON.stringify([made, owner])).slice(0, 16)
+    const annotations = { ...metadata.annotations, [CONTENT_HASH_ANNOTATION]: content }
     return { ...made, metadata: { ...metadata, annotations, ownerReferences: [owner] } }
   })
 }
 
-function withSpec(object: Manifest, plan: GatewayPlan): KubeObject {
-  if (object.kind === 'Service') {
-    const ports = portsOf(plan).map((port) => ({ name: `gateway-${port}`, port, targetPort: port, protocol: 'TCP' }))
-    const requested = serviceAnnotations(plan.gateway)
-    const annotations = Object.keys(requested).length > 0 && {
-      annotations: { ...object.metadata.annotations, ...requested },
-    }
-    return {
-      ...object,
-      metadata: { ...object.metadata, ...annotations },
-      spec: { ...object.spec, ports },
-    } as KubeObject
+const asLabel = (name: string): string => (name.length > MAX_LABEL_LENGTH ? shortened(name) : name)
+
+function withInfrastructure<T extends Partial<ObjectMeta>>(metadata: T, plan: GatewayPlan, isService: boolean): T {
+  const { gateway, placement } = plan
+  const requested = infrastructureOf(gateway, placement.isNamespaced)
+  const annotations = { ...metadata.annotations, ...(isService ? requested.serviceAnnotations : requested.annotations) }
+  const names = placement.isNamespaced && {
+    [GATEWAY_NAME_LABEL]: asLabel(gateway.metadata.name),
+    [CLASS_NAME_LABEL]: asLabel(gateway.spec.gatewayClassName),
   }
-  return object.kind === 'Deployment' ? withCertificates(object as Workload, plan) : object
+  return {
+    ...metadata,
+    labels: { ...requested.labels, ...metadata.labels, ...names },
+    ...(Object.keys(annotations).length > 0 && { annotations }),
+  }
 }
 
-/** Mounts the certificate Secrets, so that private keys exist only in the Secrets and in the pods that serve them. */
-function withCertificates(deployment: Workload, { secrets }: GatewayPlan): KubeObject {
-  const { spec } = deployment.spec.template
+function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: PodCredentials): object {
+  if (kind === 'Service') {
+    const ports = portsOf(plan).map((port) => ({ name: `gateway-${port}`, port, targetPort: port, protocol: 'TCP' }))
+    const loadBalancerIP = spec?.['type'] === 'LoadBalancer' ? plan.addresses.requested : undefined
+    return { spec: { ...spec, ports, ...(loadBalancerIP && { loadBalancerIP }) } }
+  }
+  if (kind !== 'Deployment') return {}
+  const template = spec?.['template'] as PodTemplate
+  const { isNamespaced } = plan.placement
+  return {
+    spec: {
+      ...spec,
+      template: isNamespaced ? namespacedPod(template, plan, credentials) : withCertificates(template, plan),
+    },
+  }
+}
+
+/** Makes a pod independent of the release's namespace. It logs in like an injected pod of its own namespace. */
+function namespacedPod(
+  { metadata = {}, spec }: PodTemplate,
+  plan: GatewayPlan,
+  credentials: PodCredentials,
+): PodTemplate {
+  const replacements = [`-pod=${plan.placement.namespace}/$(POD_NAME)`, `-method=${credentials.authMethod}`]
+  const flagOf = (argument: string) => argument.split('=')[0]
+  const initContainers = (spec.initContainers ?? []).map(({ args, env, ...container }) => ({
+    ...container,
+    args: [...args.map((arg) => replacements.find((each) => flagOf(each) === flagOf(arg)) ?? arg), '-namespaced'],
+    env: env.map((each) => (each.name === 'HANSE_CA_PEM' ? { name: each.name, value: credentials.caPem } : each)),
+  }))
+  const { annotations, ...rest } = withInfrastructure(metadata, plan, false)
+  const own = { [INJECT_KEY]: 'false', [GATEWAY_UID_ANNOTATION]: plan.gateway.metadata.uid ?? '' }
+  return { metadata: { ...rest, annotations: { ...annotations, ...own } }, spec: { ...spec, initContainers } }
+}
+
+/**
+ * Mounts the certificate Secrets, so that private keys exist only in the Secrets and in the pods that serve them. The
+ * volumes are not optional, so a ready pod has all of its certificates.
+ */
+function withCertificates({ spec, ...template }: PodTemplate, { secrets }: GatewayPlan): PodTemplate {
   const names = secrets.map((secretName, index) => ({ name: `certificate-${index}`, secretName }))
-  const volumes = names.map(({ name, secretName }) => ({ name, secret: { secretName, optional: true } }))
+  const volumes = names.map(({ name, secretName }) => ({ name, secret: { secretName } }))
   const mounts = names.map(({ name, secretName }) => ({
     ...{ name, mountPath: `${CERTIFICATES_MOUNT_PATH}/${secretName}`, readOnly: true },
   }))
   const containers = spec.containers.map((each) => ({ ...each, volumeMounts: [...each.volumeMounts, ...mounts] }))
-  const pod = { ...spec, volumes: [...spec.volumes, ...volumes], containers }
-  return {
-    ...deployment,
-    spec: { ...deployment.spec, template: { ...deployment.spec.template, spec: pod } },
-  } as KubeObject
+  return { ...template, spec: { ...spec, volumes: [...spec.volumes, ...volumes], containers } }
 }

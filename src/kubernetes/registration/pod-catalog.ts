@@ -116,8 +116,11 @@ export class PodCatalog {
         if (this.#empty.has(node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: node } })
         else empty.add(node)
       }
-      const ofPods = services.filter(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)
-      for (const { ID, Meta } of services) if (Meta?.['managed-by'] !== POD_MANAGED_BY) foreign.push({ node, id: ID })
+      // The instances of API gateways in other namespaces have the same meta, but another task manages them.
+      const { ofPods = [], others = [] } = Object.groupBy(services, ({ Kind, Meta }) =>
+        Meta?.['managed-by'] === POD_MANAGED_BY && Kind !== 'api-gateway' ? 'ofPods' : 'others',
+      )
+      for (const { ID } of others) foreign.push({ node, id: ID })
       // A list counts only for its own pod, because any service can register a sidecar that lists another pod's IDs.
       const listed = new Set(
         ofPods.flatMap(({ Meta, Proxy: { Config } }) =>

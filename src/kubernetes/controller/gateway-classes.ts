@@ -1,0 +1,61 @@
+/**
+ * Decides which GatewayClasses the controller serves, and writes their status.
+ */
+import type { InformerDependencies } from '../api/informer.ts'
+import { kubeTime } from '../api/resources.ts'
+import { supportedFeatures } from '../gateway-api/features.ts'
+import { acceptedCondition, condition, GATEWAY_CLASSES, type GatewayClass } from '../gateway-api/objects.ts'
+import { CONTROLLER_NAME, type ListenersStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
+import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
+import { writeStatus } from './gateway-status-writer.ts'
+import type { ControllerSettings } from './settings.ts'
+
+/** How long the controller leaves out `supportedFeatures` after the API server has refused them. */
+const FEATURES_RETRY_MS = 10 * 60_000
+
+export class GatewayClasses {
+  readonly #settings: ControllerSettings['apiGateways']
+  readonly #dependencies: InformerDependencies
+  readonly #classes: DiscoveredInformer<GatewayClass>
+  #featuresRefusedMs = Number.NEGATIVE_INFINITY
+
+  constructor({ apiGateways }: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
+    this.#settings = apiGateways
+    this.#dependencies = dependencies
+    this.#classes = informers.discover(GATEWAY_CLASSES)
+  }
+
+  /** Whether a class names this controller. The chart's class counts even while it is missing. */
+  isOwn(name: string): boolean {
+    const found = this.#classes.get(name)
+    return found ? found.spec.controllerName === CONTROLLER_NAME : name === this.#settings.className
+  }
+
+  /** Why a class is not accepted. Its parameters may restrict access, but the Helm values replace those of the chart's. */
+  problemOf(name: string): string | undefined {
+    if (name === this.#settings.className || this.#classes.get(name)?.spec.parametersRef === undefined) return undefined
+    return `spec.parametersRef of GatewayClass "${name}" is not supported: use connectInject.apiGateway.managedGatewayClass`
+  }
+
+  /** @returns the API server's refusals */
+  async updateStatus(): Promise<readonly Error[]> {
+    const { api, clock } = this.#dependencies
+    const refusals: Error[] = []
+    for (const each of this.#classes.all.filter(({ spec }) => spec.controllerName === CONTROLLER_NAME)) {
+      const problem = this.problemOf(each.metadata.name)
+      const conditions = withTransitionTimes(
+        [problem === undefined ? acceptedCondition() : condition('Accepted', false, 'InvalidParameters', problem)],
+        (each.status as Partial<ListenersStatus> | undefined)?.conditions,
+        { now: kubeTime(clock.wallMs()), generation: each.metadata.generation ?? 0 },
+      )
+      const write = (more: object) => writeStatus(api, GATEWAY_CLASSES, each, { conditions, ...more })
+      const hasFeatures = clock.nowMs() - this.#featuresRefusedMs >= FEATURES_RETRY_MS
+      if (hasFeatures && !(await write({ supportedFeatures: supportedFeatures(this.#settings) }))) continue
+      // The standard CRDs have the field only since Gateway API 1.4.
+      const refusal = await write({})
+      if (refusal) refusals.push(refusal)
+      else if (hasFeatures) this.#featuresRefusedMs = clock.nowMs()
+    }
+    return refusals
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Compares the addresses that a Gateway requests with those of its Service. No I/O.
+ */
+import { isIP, isIPv6, SocketAddress } from 'node:net'
+import { createCidrMatcher } from '#base'
+import type { Service } from '../api/resources.ts'
+import type { Gateway } from './objects.ts'
+
+export function addressesOf(
+  service: Service | undefined,
+): readonly { readonly type: string; readonly value: string }[] {
+  const { type, clusterIP = '' } = service?.spec ?? {}
+  if (type !== 'LoadBalancer') return clusterIP === '' ? [] : [{ type: 'IPAddress', value: clusterIP }]
+  return (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) =>
+    ip ? [{ type: 'IPAddress', value: ip }] : hostname ? [{ type: 'Hostname', value: hostname }] : [],
+  )
+}
+
+export interface AddressPlan {
+  /** Why the Gateway is not accepted. */
+  readonly rejection?: string
+  /** Why the gateway does not have the requested addresses. */
+  readonly unusable?: string
+  /** The Service's `loadBalancerIP`. */
+  readonly requested?: string
+  /** What must not be created or run, because it would serve the gateway at another address. */
+  readonly withholds?: 'pods' | 'all'
+}
+
+const isPrivate = createCidrMatcher([
+  '10.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  'fc00::/7',
+])
+
+const canonical = (address: string): string =>
+  isIPv6(address) ? new SocketAddress({ address, family: 'ipv6' }).address : address
+
+/**
+ * @param assigned - the addresses of the gateway's Service
+ * @param mayRequest - whether the Service is in the Gateway's namespace. A Gateway must not claim an address in the
+ *   name of the release's namespace.
+ */
+export function planAddresses(
+  { spec }: Gateway,
+  assigned: readonly string[],
+  { mayRequest, isRunning }: { readonly mayRequest: boolean; readonly isRunning: boolean },
+): AddressPlan {
+  const wanted = (spec.addresses ?? []).map(({ type = 'IPAddress', value = '' }) => ({ type, value: canonical(value) }))
+  const missing = wanted.filter(({ value }) => !assigned.map(canonical).includes(value))
+  const other = missing.find(({ type }) => type !== 'IPAddress' && type !== 'Hostname')
+  if (other) return { rejection: `the address type "${other.type}" is not supported` }
+  const [first] = missing.filter(({ value }) => value !== '')
+  const ips = [...new Set(wanted.flatMap(({ type, value }) => (type === 'IPAddress' && value !== '' ? [value] : [])))]
+  const missingIps = ips.filter((ip) => missing.some(({ value }) => value === ip))
+  if (!mayRequest) {
+    // The Service would get a public address by default.
+    if (missingIps.some((ip) => isPrivate?.(ip))) {
+      const remedy = 'request an internal load balancer in spec.infrastructure.annotations'
+      return { rejection: `a private address in spec.addresses is not supported: ${remedy}` }
+    }
+    const unusable = `spec.addresses has no effect: the gateway is served at the address of its Service, not at ${first?.value}`
+    return first && assigned.length > 0 ? { unusable } : {}
+  }
+  const invalid = ips.find((ip) => isIP(ip) === 0)
+  if (invalid !== undefined) return { rejection: `"${invalid}" is not an IP address` }
+  if (ips.length > 1 && missingIps.length > 0) {
+    const unusable = `a Service can request only one address, and it does not have ${missingIps.join(' and ')}`
+    return { unusable, withholds: 'all' }
+  }
+  const requested = ips[0] === undefined ? {} : { requested: ips[0] }
+  if (first === undefined) return requested
+  // A Service without an address exposes nothing, so a gateway keeps running if its load balancer loses the status.
+  const withholds = missingIps.length > 0 && (assigned.length > 0 || !isRunning) ? ({ withholds: 'pods' } as const) : {}
+  const has = assigned.length > 0 ? `has the address ${assigned.join(' and ')}` : 'has no address yet'
+  return { ...requested, ...withholds, unusable: `the gateway's Service ${has}, not ${first.value}` }
+}

@@ -1,0 +1,130 @@
+/**
+ * Resolves references to certificates in Secrets, and to CA certificates in ConfigMaps. No I/O.
+ */
+import { X509Certificate } from 'node:crypto'
+import { GatewayCertificate, KubernetesGateway, KubernetesListener } from '#codec'
+import { kubernetesGatewayEnvoyProblem } from '#mesh'
+import type { Resource } from '../api/kube-api.ts'
+import { secretValue } from '../api/resources.ts'
+import type { DataLookup, DataObject } from '../controller/referenced-objects.ts'
+import { isReferenceGranted, type ObjectReference, type ReferenceGrant } from './objects.ts'
+
+export const CONFIG_MAPS: Resource = {
+  ...{ group: '', version: 'v1', plural: 'configmaps', kind: 'ConfigMap', namespaced: true },
+}
+export const CA_KEY = 'ca.crt'
+export const CERTIFICATE_KEYS = ['tls.crt', 'tls.key'] as const
+/** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
+export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
+
+export interface CertificateObjects {
+  /** The release's namespace. */
+  readonly namespace: string
+  readonly grants: readonly ReferenceGrant[]
+  readonly secretOf?: DataLookup
+  readonly configMapOf?: DataLookup
+}
+
+/** The object that holds a reference. */
+export interface Referrer {
+  readonly kind: 'Gateway' | 'ListenerSet'
+  readonly namespace: string
+  /**
+   * Whether the gateway's pods mount the Secrets of the release's namespace. Those keys never reach the servers, but
+   * the pods restart when a Secret is added.
+   */
+  readonly mountsSecrets: boolean
+}
+
+/** Why a reference cannot be used. The caller chooses the reason of its condition by the `cause`. */
+export interface ReferenceProblem {
+  readonly cause: 'kind' | 'grant' | 'content'
+  readonly message: string
+}
+
+export const isReferenceProblem = (value: object): value is ReferenceProblem => 'cause' in value
+
+const NO_OBJECTS: DataLookup = (namespace, name) => `"${namespace}/${name}" does not exist`
+
+function find(
+  wanted: 'Secret' | 'ConfigMap',
+  { group = '', kind = wanted, name, namespace }: ObjectReference,
+  from: Referrer,
+  objects: CertificateObjects,
+): DataObject | ReferenceProblem {
+  if (group !== '' || kind !== wanted) {
+    return { cause: 'kind', message: `"${name}" must be a ${wanted}, not a "${kind}${group && `.${group}`}"` }
+  }
+  const to = { kind, name, namespace: namespace ?? from.namespace }
+  if (!isReferenceGranted(objects.grants, from, to)) {
+    return { cause: 'grant', message: `no ReferenceGrant permits the reference to ${kind} "${to.namespace}/${name}"` }
+  }
+  const found = ((wanted === 'Secret' ? objects.secretOf : objects.configMapOf) ?? NO_OBJECTS)(to.namespace, name)
+  return typeof found === 'string' ? { cause: 'content', message: found } : found
+}
+
+/** Gateways are planned on every change, and parsing keys is expensive. */
+const parsedSecrets = new WeakMap<DataObject, GatewayCertificate | ReferenceProblem>()
+const parsedBundles = new WeakMap<DataObject, { readonly pem: string } | ReferenceProblem>()
+
+const envoyProblem = (fields: Partial<KubernetesGateway>) =>
+  kubernetesGatewayEnvoyProblem(KubernetesGateway.of({ Service: 'gateway', Namespace: 'default', ...fields }))
+
+function parseSecret(secret: DataObject): GatewayCertificate | ReferenceProblem {
+  const Name = `${secret.metadata.namespace}/${secret.metadata.name}`
+  const [Certificate, PrivateKey] = CERTIFICATE_KEYS.map((key) => secretValue(secret, key))
+  if (Certificate === undefined || PrivateKey === undefined) {
+    return { cause: 'content', message: `Secret "${Name}" lacks tls.crt or tls.key` }
+  }
+  const certificate = GatewayCertificate.of({ Name, Certificate, PrivateKey })
+  const problem = envoyProblem({ Certificates: [certificate] })?.replace(/^Certificates\[0\]\W*/, '')
+  return problem === undefined ? certificate : { cause: 'content', message: `Secret "${Name}" is invalid: ${problem}` }
+}
+
+/** Resolves a reference to a Secret with a certificate and its key. A mounted certificate is named like its Secret. */
+export function resolveCertificate(
+  ref: ObjectReference,
+  from: Referrer,
+  objects: CertificateObjects,
+): GatewayCertificate | ReferenceProblem {
+  const secret = find('Secret', ref, from, objects)
+  if (isReferenceProblem(secret)) return secret
+  const parsed = parsedSecrets.get(secret) ?? parseSecret(secret)
+  parsedSecrets.set(secret, parsed)
+  if (isReferenceProblem(parsed) || !from.mountsSecrets || secret.metadata.namespace !== objects.namespace)
+    return parsed
+  // Envoy reads the files when the kubelet replaces `..data`. The links beside it may not exist at that moment.
+  const folder = `${CERTIFICATES_MOUNT_PATH}/${ref.name}/..data`
+  const files = { Certificate: `${folder}/tls.crt`, PrivateKey: `${folder}/tls.key` }
+  return GatewayCertificate.of({ Name: ref.name, AreFiles: true, ...files })
+}
+
+/** Returns the certificates in a ConfigMap's `ca.crt`, without any other text. */
+export function caBundleOf(configMap: DataObject): { readonly pem: string } | ReferenceProblem {
+  const parsed = parsedBundles.get(configMap) ?? parseBundle(configMap)
+  parsedBundles.set(configMap, parsed)
+  return parsed
+}
+
+function parseBundle({ metadata, data }: DataObject): { readonly pem: string } | ReferenceProblem {
+  const blocks = data?.[CA_KEY]?.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
+  const what = `ConfigMap "${metadata.namespace}/${metadata.name}"`
+  const invalid = { cause: 'content', message: `${what} has no valid PEM certificates in ${CA_KEY}` } as const
+  try {
+    const pem = blocks.map((block) => new X509Certificate(block).toString()).join('')
+    const listener = KubernetesListener.of({ Name: 'https', Port: 443, Protocol: 'HTTPS', ClientCAs: pem })
+    return pem === '' || envoyProblem({ Listeners: [listener] }) !== undefined ? invalid : { pem }
+  } catch {
+    return invalid
+  }
+}
+
+/** Resolves a reference to a ConfigMap with CA certificates. */
+export function resolveCaBundle(
+  ref: ObjectReference,
+  from: Referrer,
+  objects: CertificateObjects,
+): { readonly pem: string } | ReferenceProblem {
+  const configMap = find('ConfigMap', ref, from, objects)
+  return isReferenceProblem(configMap) ? configMap : caBundleOf(configMap)
+}

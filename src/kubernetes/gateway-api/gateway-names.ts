@@ -1,0 +1,47 @@
+/**
+ * Decides where a Gateway's pods run, and names its mesh identity and its Kubernetes objects. No I/O.
+ */
+import { hash } from 'node:crypto'
+import { DEFAULT_NAMESPACE, qualifiedName } from '#mesh'
+import type { KubeObject } from '../api/kube-api.ts'
+
+const MAX_LABEL_LENGTH = 63
+const HASH_LENGTH = 10
+
+export interface PlacementSettings {
+  /** The release's namespace. */
+  readonly namespace: string
+  /** The name prefix of the release's objects. */
+  readonly prefix: string
+  readonly allNamespaces?: boolean
+}
+
+export interface Placement {
+  /** The gateway's mesh identity. */
+  readonly service: string
+  /** The namespace of the gateway's Deployment, Service and ServiceAccount. */
+  readonly namespace: string
+  /** The name of those objects. */
+  readonly objectName: string
+  /** `objectName` without the release's prefix, and the value of the pods' label `gateway`. */
+  readonly shortName: string
+  /** Whether the objects belong to a namespace other than the release's, and are owned by the Gateway. */
+  readonly isNamespaced: boolean
+}
+
+/** Turns an object's name, which may have 253 characters and dots, into a DNS label that is unique to it. */
+export function shortened(name: string, maxLength = MAX_LABEL_LENGTH): string {
+  if (name.length <= maxLength && !name.includes('.')) return name
+  const stem = name.replaceAll('.', '-').slice(0, Math.max(maxLength - HASH_LENGTH - 1, 1))
+  return `${stem}-${hash('sha256', name).slice(0, HASH_LENGTH)}`
+}
+
+export function placementOf({ metadata }: KubeObject, settings: PlacementSettings): Placement {
+  const { name, namespace = '' } = metadata
+  const { prefix, allNamespaces = false } = settings
+  const shortName = shortened(name, MAX_LABEL_LENGTH - prefix.length - 1)
+  const names = { shortName, objectName: `${prefix}-${shortName}` }
+  return allNamespaces && namespace !== settings.namespace && namespace !== DEFAULT_NAMESPACE
+    ? { ...names, service: qualifiedName(namespace, shortened(name)), namespace, isNamespaced: true }
+    : { ...names, service: shortName, namespace: settings.namespace, isNamespaced: false }
+}

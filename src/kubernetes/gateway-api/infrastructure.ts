@@ -1,0 +1,48 @@
+/**
+ * Selects the labels and annotations of a Gateway's `spec.infrastructure` that are copied to its objects. No I/O.
+ */
+import type { Gateway } from './objects.ts'
+
+type Texts = Readonly<Record<string, string>>
+
+/**
+ * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
+ * are copied to a Service in the Helm release's namespace, where others could claim DNS names, certificates or
+ * addresses.
+ */
+const RESTRICTING_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
+  ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],
+  ['service.beta.kubernetes.io/aws-load-balancer-scheme', /^internal$/],
+  ['service.beta.kubernetes.io/azure-load-balancer-internal', /^true$/],
+  ['service.beta.kubernetes.io/oci-load-balancer-internal', /^true$/],
+  ['service.beta.kubernetes.io/openstack-internal-load-balancer', /^true$/],
+  ['networking.gke.io/load-balancer-type', /^internal$/i],
+  ['cloud.google.com/load-balancer-type', /^internal$/i],
+  ['service.beta.kubernetes.io/load-balancer-source-ranges', /^[\da-f.:/, ]+$/i],
+])
+
+/** Keys that control Hanse. */
+const OWN_KEY = /^(?:(?:[^/]+\.)?consul\.hashicorp\.com|hanse)\//
+/** The labels that select a gateway's objects, and those that Kubernetes interprets. */
+const RESERVED_LABEL =
+  /^(?:app|chart|component|gateway|heritage|release|pod-template-hash)$|^(?!app\.kubernetes\.io\/)(?:[^/]+\.)?(?:kubernetes|k8s)\.io\//
+/**
+ * The annotations that are copied to more than the Service. Those of other domains can make an admission webhook add
+ * containers, networks or cloud credentials, which the right to create a Gateway does not imply.
+ */
+const HARMLESS_ANNOTATION = /^(?:prometheus\.io\/)?[^/]+$/
+
+const select = (texts: Texts = {}, isCopied: (key: string, value: string) => boolean): Texts =>
+  Object.fromEntries(Object.entries(texts).filter(([key, value]) => isCopied(key, value)))
+
+/** @param isNamespaced - whether the objects are in the Gateway's namespace, and that is not the release's */
+export function infrastructureOf({ spec }: Gateway, isNamespaced: boolean) {
+  const { labels, annotations } = spec.infrastructure ?? {}
+  return {
+    labels: select(labels, (key) => isNamespaced && !OWN_KEY.test(key) && !RESERVED_LABEL.test(key)),
+    annotations: select(annotations, (key) => isNamespaced && HARMLESS_ANNOTATION.test(key)),
+    serviceAnnotations: select(annotations, (key, value) =>
+      isNamespaced ? !OWN_KEY.test(key) : RESTRICTING_ANNOTATIONS.get(key)?.test(value) === true,
+    ),
+  }
+}

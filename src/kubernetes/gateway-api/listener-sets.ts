@@ -1,0 +1,126 @@
+/**
+ * Attaches ListenerSets to their Gateway. No I/O.
+ *
+ * The Gateway's listeners take precedence over those of ListenerSets, and an older ListenerSet over a newer one.
+ */
+import { GATEWAY_API_LIMITS } from '#mesh'
+import type { CertificateObjects } from './certificates.ts'
+import { conflictOf, type ListenerPlan, planListener } from './listeners.ts'
+import {
+  byAge,
+  type Condition,
+  condition,
+  GATEWAY_GROUP,
+  type Gateway,
+  type ListenerSet,
+  matchesLabelSelector,
+  type NamespaceLabelLookup,
+} from './objects.ts'
+import { unsupportedListenerFields, unsupportedListenerSetFields } from './supported-fields.ts'
+
+/** The limit for a Gateway together with its ListenerSets. */
+export const MAX_LISTENERS = 512
+/** More than the encoded size of a listener's or a certificate's names and numbers. */
+const FIXED_BYTES = 700
+/** Leaves room for the backend client certificate. */
+const LISTENER_BYTES = GATEWAY_API_LIMITS.gatewayBytes - 64 * 1024
+
+export interface ListenerSetPlan {
+  readonly listenerSet: ListenerSet
+  /** The `Accepted` condition of a ListenerSet that is not attached. */
+  readonly refusal: Condition | undefined
+  readonly listeners: readonly ListenerPlan[]
+  /** The fields that are set but have no effect. */
+  readonly ignored: readonly string[]
+}
+
+export interface ListenerSetObjects extends CertificateObjects {
+  readonly labelsOf: NamespaceLabelLookup
+  readonly allNamespaces?: boolean
+}
+
+/** The `namespace/name` of a ListenerSet's Gateway; empty if its parent is of another kind. */
+export function parentKeyOf({ metadata, spec }: ListenerSet): string {
+  const { group = GATEWAY_GROUP, kind = 'Gateway', name, namespace = metadata.namespace } = spec.parentRef
+  return group === GATEWAY_GROUP && kind === 'Gateway' ? `${namespace}/${name}` : ''
+}
+
+export const refusedListenerSet = (listenerSet: ListenerSet, reason: string, message: string): ListenerSetPlan => ({
+  ...{ listenerSet, refusal: condition('Accepted', false, reason, message), listeners: [], ignored: [] },
+})
+
+function isAllowed({ metadata, spec }: Gateway, namespace: string, labelsOf: NamespaceLabelLookup): boolean {
+  const { from, selector } = spec.allowedListeners?.namespaces ?? {}
+  if (from === 'Selector') return selector !== undefined && matchesLabelSelector(selector, labelsOf(namespace))
+  return from === 'All' || (from === 'Same' && namespace === metadata.namespace)
+}
+
+/** Counts the size of a gateway's record, so that one ListenerSet cannot make the whole record too large. */
+class RecordBudget {
+  #listeners = 0
+  #bytes = 0
+  readonly #certificates = new Set<string>()
+
+  /** @returns whether the listener fits, and was counted */
+  add({ certificates, clientCAs }: ListenerPlan): boolean {
+    const fresh = certificates.filter(({ Name }) => !this.#certificates.has(Name))
+    const texts = [
+      clientCAs,
+      ...certificates.map(({ Name }) => Name),
+      ...fresh.flatMap(({ Certificate, PrivateKey }) => [Certificate, PrivateKey]),
+    ]
+    const bytes = texts.reduce((sum, text) => sum + Buffer.byteLength(text) + 8, (1 + fresh.length) * FIXED_BYTES)
+    if (this.#listeners >= MAX_LISTENERS || this.#bytes + bytes > LISTENER_BYTES) return false
+    this.#listeners++
+    this.#bytes += bytes
+    for (const { Name } of fresh) this.#certificates.add(Name)
+    return true
+  }
+}
+
+/** @param own - the Gateway's own listeners */
+export function planListenerSets(
+  gateway: Gateway,
+  own: readonly ListenerPlan[],
+  listenerSets: readonly ListenerSet[],
+  objects: ListenerSetObjects,
+): readonly ListenerSetPlan[] {
+  const budget = new RecordBudget()
+  for (const plan of own) budget.add(plan)
+  // A listener keeps its port and hostname while its certificate is invalid, so that no newer one can take them.
+  const claimed = own.map(({ listener }) => listener)
+  return listenerSets.toSorted(byAge).map((listenerSet) => {
+    const { name, namespace = '' } = listenerSet.metadata
+    if (!isAllowed(gateway, namespace, objects.labelsOf)) {
+      const message = `spec.allowedListeners of the Gateway does not allow namespace "${namespace}"`
+      return refusedListenerSet(listenerSet, 'NotAllowed', message)
+    }
+    const [field] = unsupportedListenerSetFields(listenerSet).rejected
+    if (field !== undefined) return refusedListenerSet(listenerSet, 'Invalid', `${field} is not supported`)
+    const from = { kind: 'ListenerSet', namespace, mountsSecrets: objects.allNamespaces !== true } as const
+    const listeners = listenerSet.spec.listeners.map((listener): ListenerPlan => {
+      const plan = {
+        ...planListener(listener, gateway, from, objects),
+        recordName: `${namespace}/${name}/${listener.name}`,
+      }
+      const rejected = (...problems: Condition[]) => ({ ...plan, problems: [...problems, ...plan.problems] })
+      const conflict = conflictOf(listener, claimed)
+      if (conflict !== undefined) {
+        // The other listener may belong to another tenant, so the message does not name it.
+        const message = `a listener with higher precedence has the same port ${conflict.what}`
+        const { reason } = conflict
+        return rejected(condition('Accepted', false, reason, message), condition('Conflicted', true, reason, message))
+      }
+      if (!budget.add(plan)) {
+        const message = `the Gateway has reached the limit of ${MAX_LISTENERS} listeners or ${LISTENER_BYTES} bytes of certificates`
+        return rejected(condition('Accepted', false, TOO_MANY_LISTENERS, message))
+      }
+      claimed.push(listener)
+      return plan
+    })
+    const ignored = listenerSet.spec.listeners.flatMap((listener) => unsupportedListenerFields(listener).ignored)
+    return { listenerSet, refusal: undefined, listeners, ignored }
+  })
+}
+
+export const TOO_MANY_LISTENERS = 'TooManyListeners'

@@ -1,0 +1,66 @@
+/**
+ * Translates planned listeners to those of a KubernetesGateway record and of an `api-gateway` config entry. No I/O.
+ */
+import { type GatewayCertificate, KubernetesListener } from '#codec'
+import { hostnameCovers } from '#mesh'
+import { TOO_MANY_LISTENERS } from './listener-sets.ts'
+import { isHttp, isServed, type ListenerPlan, versionsOf } from './listeners.ts'
+
+/** A listener of the gateway, and the listener whose protocol and TLS settings it has. */
+export interface ServedListener {
+  readonly plan: ListenerPlan
+  /** If it is not `plan`, the listener has no routes. */
+  readonly source: ListenerPlan
+}
+
+/**
+ * Returns the listeners that a gateway serves. A listener that cannot be served stays without routes if another one on
+ * its port would receive the requests for its hostname. They then get a 404 instead of matching another namespace's
+ * routes.
+ */
+export function servedListeners(all: readonly ListenerPlan[], canServe = isServed): readonly ServedListener[] {
+  const served = all.filter(canServe)
+  const hosts = new Set(served.map(({ listener }) => `${listener.hostname ?? ''}:${listener.port}`))
+  return all.flatMap((plan) => {
+    if (canServe(plan)) return [{ plan, source: plan }]
+    const { hostname, port } = plan.listener
+    if (hostname === undefined || hosts.has(`${hostname}:${port}`) || !claimsHostname(plan)) return []
+    hosts.add(`${hostname}:${port}`)
+    const source = served.find(
+      ({ listener }) => listener.port === port && isHttp(listener) && hostnameCovers(listener.hostname ?? '', hostname),
+    )
+    return source ? [{ plan, source }] : []
+  })
+}
+
+/** A ListenerSet's listener that lost a conflict or exceeds the limits has no effect on the others. */
+const claimsHostname = ({ problems, listener, recordName }: ListenerPlan): boolean =>
+  recordName === listener.name ||
+  !problems.some(({ type, reason }) => type === 'Conflicted' || reason === TOO_MANY_LISTENERS)
+
+export const certificatesOf = (listeners: readonly ServedListener[]): readonly GatewayCertificate[] =>
+  listeners.flatMap(({ source }) => source.certificates)
+
+export const recordListener = ({ plan, source }: ServedListener): KubernetesListener =>
+  KubernetesListener.of({
+    Name: plan.recordName,
+    Port: plan.listener.port,
+    Protocol: isHttp(source.listener) ? source.listener.protocol : 'TCP',
+    Hostname: plan.listener.hostname ?? '',
+    // One certificate is enough to answer with a 404.
+    Certificates: source.certificates.slice(0, plan === source ? undefined : 1).map(({ Name }) => Name),
+    ...versionsOf(source.listener),
+    ClientCAs: source.clientCAs,
+    AllowsInsecureClients: source.allowsInsecureClients,
+  })
+
+/** Whether a config entry can express a listener. It cannot ask for client certificates. */
+export const fitsEntry = (plan: ListenerPlan): boolean =>
+  isServed(plan) && plan.clientCAs === '' && plan.certificates.every(({ AreFiles }) => AreFiles)
+
+export function entryListener({ plan, source }: ServedListener): object {
+  const { name, hostname = '', port } = plan.listener
+  const Certificates = source.certificates.map(({ Name }) => ({ Kind: 'file-system-certificate', Name }))
+  const TLS = { Certificates, ...versionsOf(source.listener) }
+  return { Name: name, Hostname: hostname, Port: port, Protocol: isHttp(source.listener) ? 'http' : 'tcp', TLS }
+}
