@@ -7,7 +7,7 @@ import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } fr
 import { CUSTOM_RESOURCES, crdManifest } from '#kubernetes'
 
 const CHART = new URL('../charts/hanse/', import.meta.url)
-/** Declares the type of a value whose default is null. */
+/** Declares the type of a value whose default is null or of another type. */
 const TYPE = /\s*\(type: (\w+)\)/
 /** Marks the switch of an unsupported feature. Any sibling keys are accepted. */
 const FURTHER = '(further values)'
@@ -135,7 +135,7 @@ function typeOf(path: string, value: unknown, named: string | undefined): string
   if (TEXT_OR_YAML.test(path)) return 'text'
   if (value === '-') return 'switch'
   if (Array.isArray(value)) return 'list'
-  if (value === null) return named ?? 'string'
+  if (value === null || named !== undefined) return named ?? 'string'
   return Number.isInteger(value) ? 'integer' : typeof value
 }
 

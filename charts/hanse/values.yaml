@@ -398,20 +398,23 @@ connectInject:
     # Serve the application's metrics together with the sidecar's. Pod annotations set the application's metrics port and path.
     defaultEnableMerging: false
   apiGateway:
-    # Implement the Kubernetes Gateway API (Gateway, HTTPRoute and TCPRoute) for the GatewayClass "consul". Install the Gateway API CRDs
-    # first.
-    enabled: false
+    # Implement the Kubernetes Gateway API. "auto" means true if another value in this section, or apiGateway.enabled, is set. The chart
+    # never installs the Gateway API CRDs. (type: boolean)
+    enabled: auto
+    # Name of the GatewayClass that the controller creates. The default is "consul", or "consul-api-gateway" if only apiGateway.enabled
+    # asks for an API gateway. (type: string)
+    className: null
     # Serve Gateways in every namespace, with pods in the Gateway's namespace, and read the Secrets and ConfigMaps that they refer to.
     # Lets the controller read Secrets and create Deployments in all namespaces. Requires global.enableConsulNamespaces.
     allNamespaces: false
     # Apply routes whose parent is a Service or ServiceImport to calls inside the mesh. Leave it off if another mesh owns those routes.
     meshRoutes: false
     managedGatewayClass:
-      # Service type of each gateway: LoadBalancer, NodePort or ClusterIP.
-      serviceType: LoadBalancer
+      # Service type of each gateway, by default the first of these: LoadBalancer, NodePort or ClusterIP.
+      serviceType: null
       deployment:
-        # Number of pods per gateway.
-        defaultInstances: 1
+        # Number of pods per gateway. The default is 1. (type: integer)
+        defaultInstances: null
       # Resource requests and limits of each pod.
       resources:
         requests:
@@ -546,7 +549,8 @@ terminatingGateways:
     - name: terminating-gateway
 
 apiGateway:
-  # The API gateway of older Consul charts. Use connectInject.apiGateway instead. (further values)
+  # The API gateway of older Consul charts. Turns on connectInject.apiGateway, with the values under managedGatewayClass.
+  # (further values)
   enabled: false
 
 telemetryCollector:

@@ -10,7 +10,7 @@ import { Installation, primaryValues } from './installation.ts'
 
 const GROUP = 'gateway.networking.k8s.io/v1'
 const OFF = primaryValues({ connectInject: { enabled: true } })
-const ON = primaryValues({ connectInject: { enabled: true, apiGateway: { enabled: true } } })
+const ON = primaryValues({ connectInject: { enabled: true, apiGateway: { manageExternalCRDs: true } } })
 
 let clusters: Clusters
 let dc1: Installation
@@ -22,7 +22,6 @@ before(() => {
 })
 after(() => {
   if (clusters === undefined) return
-  // Helm cannot uninstall a release after the CRDs of its objects are gone.
   clusters.clean(['dc1'])
   removeGatewayApi(clusters, 'dc1')
   clusters.end()
@@ -43,13 +42,13 @@ const httpRoute = (name: string, rule: object) => ({
 const call = (path: string) =>
   `kubectl --context dc1 exec deployment/outside --container main -- node -e "require('https').get('https://consul-shop.consul.svc${path}', { rejectUnauthorized: false }, (r) => { console.log(r.statusCode); r.pipe(process.stdout) })"`
 
-test('the chart rejects enabling API gateways without the Gateway API CRDs', () => {
-  assert.throws(() => dc1.apply(ON), /connectInject\.apiGateway\.enabled requires the Kubernetes Gateway API/)
+test('the chart installs without the Gateway API CRDs, and the GatewayClass appears with them', async () => {
+  dc1.apply(ON)
+  installGatewayApi(clusters, 'dc1')
+  await clusters.until('the class is accepted', dc1.kubectl('wait --for=condition=Accepted gatewayclass/consul'))
 })
 
 test('a Gateway serves the certificate from its Secret, and routes requests by its HTTPRoutes', async () => {
-  installGatewayApi(clusters, 'dc1')
-  dc1.apply(ON)
   deploy(clusters, 'dc1', 'web')
   deploy(clusters, 'dc1', 'outside', { isInMesh: false })
   const tls = { certificateRefs: [{ name: 'consul-server-cert' }] }

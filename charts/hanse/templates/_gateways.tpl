@@ -113,13 +113,14 @@ all gateways share, including mesh gateways.
 {{- $manifests := list -}}{{- $taken := include "hanse.reservedNames" . | fromJson | keys -}}
 {{- if .Values.connectInject.apiGateway.enabled -}}
 {{- range include "hanse.gatewaySettings" . | fromJsonArray -}}{{- $taken = append $taken .name -}}{{- end -}}
-{{- $service := dict "type" $class.serviceType "ports" list -}}
-{{- $gateway := dict "name" "GATEWAY-NAME" "replicas" (int $class.deployment.defaultInstances) "service" $service "serviceAccount" dict "resources" $class.resources "nodeSelector" $class.nodeSelector "tolerations" $class.tolerations -}}
+{{- $service := dict "type" (default "LoadBalancer" $class.serviceType) "ports" list -}}
+{{- $replicas := ternary 1 $class.deployment.defaultInstances (kindIs "invalid" $class.deployment.defaultInstances) -}}
+{{- $gateway := dict "name" "GATEWAY-NAME" "replicas" (int $replicas) "service" $service "serviceAccount" dict "resources" $class.resources "nodeSelector" $class.nodeSelector "tolerations" $class.tolerations -}}
 {{- range regexSplit "(?m)^---$" (include "hanse.edgeGateway" (list "api-gateway" $gateway (dict "service" dict "serviceAccount" dict) .)) -1 -}}
 {{- with fromYaml . -}}{{- $manifests = append $manifests . -}}{{- end -}}
 {{- end -}}
 {{- end -}}
-{{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" "consul" "manifests" $manifests "taken" (sortAlpha $taken)
+{{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" (default "consul" .Values.connectInject.apiGateway.className) "manifests" $manifests "taken" (sortAlpha $taken)
     "allNamespaces" .Values.connectInject.apiGateway.allNamespaces "meshRoutes" .Values.connectInject.apiGateway.meshRoutes | toJson -}}
 {{- end -}}
 

@@ -196,6 +196,7 @@ defaults from the previously installed chart.
 
 {{/* Runs "hanse.checkKeys" on all values, and returns the result as JSON. consul-values.json lists the keys that only Consul's chart has. */}}
 {{- define "hanse.keys" -}}
+{{- include "hanse.resolveApiGateway" . -}}
 {{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
 {{- $found := dict "refused" list "unused" list "unread" list "root" . -}}
 {{- $known := .Files.Get "known-values.json" | fromJson -}}{{- $consul := .Files.Get "consul-values.json" | fromJson -}}
@@ -290,8 +291,9 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- if (default dict $global.adminPartitions).enabled -}}{{- $errors = append $errors "global.adminPartitions.enabled: admin partitions are not supported; use a separate datacenter for each tenant" -}}{{- end -}}
 {{- if .Values.externalServers.enabled -}}{{- $errors = append $errors "externalServers.enabled: external servers are not supported yet" -}}{{- end -}}
 {{- $errors = concat $errors (include "hanse.gatewayErrors" . | fromJsonArray) -}}
-{{- /* The lookup of kube-system detects whether Helm has cluster access. Without it, the installed APIs are unknown. */ -}}
-{{- if and .Values.connectInject.apiGateway.enabled (lookup "v1" "Namespace" "" "kube-system") (not (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass")) -}}{{- $errors = append $errors "connectInject.apiGateway.enabled requires the Kubernetes Gateway API CRDs, which are not installed in this cluster: see https://gateway-api.sigs.k8s.io/guides/" -}}{{- end -}}
+{{- with .Values.connectInject.apiGateway.className -}}
+{{- if not (regexMatch "^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$" .) -}}{{- $errors = append $errors (printf "connectInject.apiGateway.className is %q: it must be a lowercase DNS name" .) -}}{{- end -}}
+{{- end -}}
 {{- $errors = concat $errors (include "hanse.upgradeErrors" . | fromJsonArray) -}}
 {{- with $errors -}}{{- fail (printf "\n\n%s\n" (join "\n" .)) -}}{{- end -}}
 {{- end -}}

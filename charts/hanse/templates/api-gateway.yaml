@@ -2,6 +2,7 @@
 {{- $name := include "hanse.name" . }}
 {{- if .Values.connectInject.apiGateway.enabled }}
 {{- $labels := include "hanse.labels" . }}
+{{- if include "hanse.ownsGatewayClass" . }}
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
@@ -12,6 +13,7 @@ metadata:
 spec:
   controllerName: consul.hashicorp.com/gateway-controller
 ---
+{{- end }}
 # The controller watches Gateway API resources in all namespaces, and updates their status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -28,6 +30,14 @@ rules:
     resources:
       [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tcproutes/status, backendtlspolicies/status]
     verbs: [patch]
+  # The controller creates the GatewayClass once its CRD exists. This ClusterRole owns the class.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses]
+    verbs: [create]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [clusterroles]
+    resourceNames: [{{ $name }}-api-gateway]
+    verbs: [get]
   - apiGroups: [""]
     resources: [namespaces, services]
     verbs: [list, watch]

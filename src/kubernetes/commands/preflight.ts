@@ -23,6 +23,7 @@ import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS } from './dependents.ts'
 import { membersOf } from './federate-invitation.ts'
 import type { Finding } from './finding.ts'
+import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
 import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
@@ -93,6 +94,7 @@ export async function clusterFindings(
     checkPermissions(rendered.objects, tools),
     checkOwners(rendered.objects, own, tools),
     checkUpgrade(rendered, options, tools),
+    checkGatewayApi(rendered.settings, tools),
   ]
   return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
 }

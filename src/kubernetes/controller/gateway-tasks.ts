@@ -9,6 +9,7 @@ import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 import { reconcileApiGatewayAcl } from './acl-setup.ts'
 import { ApiGateways } from './api-gateways.ts'
+import { DefaultGatewayClass } from './default-gateway-class.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
 import { GatewayApiRecords } from './gateway-api-records.ts'
 import {
@@ -221,6 +222,10 @@ export class GatewayTasks {
     const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
     const records = start('Gateway API records', async () => gateways.publish(await local()))
     const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
+    const defaultClass = new DefaultGatewayClass(this.#tasks.settings, this.#tasks.dependencies, () =>
+      creation.trigger(),
+    )
+    const creation = start('the GatewayClass', () => defaultClass.reconcile())
     const statuses = start('the status of routes', () => gateways.updateRouteStatus())
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
       // The primary lets no invited datacenter write these kinds. Its gateways need only the records.

@@ -1,0 +1,46 @@
+/**
+ * Creates the release's GatewayClass. The chart cannot, because the CRD may be installed later, and Helm can neither
+ * upgrade nor uninstall a release after the CRD of one of its objects has been deleted.
+ */
+import { DiscoveredInformer } from '../api/discovered-informer.ts'
+import type { InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { ROLES } from '../api/resources.ts'
+import { GATEWAY_CLASSES } from '../gateway-api/objects.ts'
+import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import type { ControllerSettings } from './settings.ts'
+
+const CLUSTER_ROLES: Resource = { ...ROLES, plural: 'clusterroles', kind: 'ClusterRole', namespaced: false }
+
+export class DefaultGatewayClass {
+  readonly #settings: ControllerSettings
+  readonly #dependencies: InformerDependencies
+  readonly #classes: DiscoveredInformer<KubeObject>
+
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, onChange: () => void) {
+    this.#settings = settings
+    this.#dependencies = dependencies
+    const fieldSelector = `metadata.name=${settings.apiGateways.className}`
+    this.#classes = new DiscoveredInformer({ resource: GATEWAY_CLASSES, fieldSelector, onChange }, dependencies)
+  }
+
+  /** Creates the class if its CRD exists. An existing class of that name is never changed, whoever made it. */
+  async reconcile(): Promise<void> {
+    const { api, log } = this.#dependencies
+    const { name: prefix, release, apiGateways } = this.#settings
+    await this.#classes.ready
+    const { resource } = this.#classes
+    if (resource === undefined || this.#classes.get(apiGateways.className) !== undefined) return
+    // Kubernetes deletes the class with its owner, when API gateways are disabled or the release is uninstalled.
+    const role = await api.get(CLUSTER_ROLES, `${prefix}-api-gateway`)
+    if (role === undefined) return
+    const { name, uid } = role.metadata
+    const metadata = {
+      name: apiGateways.className,
+      labels: { app: 'consul', release, component: 'api-gateway' },
+      ownerReferences: [{ apiVersion: `${ROLES.group}/${ROLES.version}`, kind: CLUSTER_ROLES.kind, name, uid }],
+    }
+    const created = await api.create(resource, { metadata, spec: { controllerName: CONTROLLER_NAME } })
+    if (created) log.info('created the GatewayClass', { name: metadata.name })
+  }
+}
