@@ -9,6 +9,7 @@
 import { hash } from 'node:crypto'
 import type { ResolvedCluster, ResolvedTarget, SidecarConfig } from '#mesh'
 import type { Cluster, LoadAssignment } from './kinds.ts'
+import { http2Options } from './local-cluster.ts'
 
 const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
 
@@ -37,6 +38,19 @@ export function memberOrder(
     isLocal(target) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, target.Datacenter]))
   return Targets.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
 }
+
+/**
+ * Returns the settings that an exporter's cluster has beyond those of any target.
+ *
+ * One HTTP/2 connection carries all requests to a gateway, and TCP needs a quarter of an hour to give up on a link that
+ * drops all packets. Envoy therefore sends a PING with a request on a silent connection. It sends none at intervals,
+ * because gRPC servers close the connection of a client that does.
+ */
+export const exporterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
+  ...PANIC_IF_ALL_EJECTED,
+  ...(!isLocal(target) &&
+    http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
+})
 
 /**
  * Outlier detection may eject every endpoint of every exporter. Envoy then uses them all, so that ejection causes no

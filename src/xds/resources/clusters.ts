@@ -5,7 +5,7 @@ import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
-import { exporterShare, memberOrder, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
+import { exporterSettings, exporterShare, memberOrder, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
@@ -63,12 +63,11 @@ function clustersOf(
   balancer: LoadBalancer | null,
 ): Cluster[] {
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
-  const panic = cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : {}
   const targets = cluster.Targets.map(
     (target, index): Cluster => ({
       ...targetCluster(proxyConfig, target, upstream, balancer),
       outlier_detection: outliers[index]!,
-      ...panic,
+      ...(cluster.ClusterSet && exporterSettings(target, upstream.Protocol)),
     }),
   )
   if (!isAggregate(cluster)) return targets
@@ -77,7 +76,7 @@ function clustersOf(
     connect_timeout: seconds(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
-    ...panic,
+    ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
     // Envoy counts retries against the cluster that the route names, so the aggregate cluster needs the retry budget
     // too.
     circuit_breakers: { thresholds: [RETRY_BUDGET] },

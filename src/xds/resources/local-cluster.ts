@@ -2,7 +2,7 @@
  * The Envoy cluster for one port of a sidecar's local application.
  */
 import type { LocalApp } from '#mesh'
-import { typed } from '../messages.ts'
+import { type Message, typed } from '../messages.ts'
 import type { Cluster, TransportSocket } from './kinds.ts'
 import { addressOf, seconds, speaksHttp2 } from './values.ts'
 
@@ -30,13 +30,16 @@ export function localCluster(name: string, app: LocalApp, protocol: string): Clu
 }
 
 /** Enables HTTP/2 on a cluster whose protocol requires it. */
-export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_protocol_options'> =>
+export const http2Options = (
+  protocol: string,
+  http2_protocol_options: Message<'envoy.config.core.v3.Http2ProtocolOptions'> = {},
+): Pick<Cluster, 'typed_extension_protocol_options'> =>
   speaksHttp2(protocol)
     ? {
         typed_extension_protocol_options: {
           'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
             'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
-            { explicit_http_config: { http2_protocol_options: {} } },
+            { explicit_http_config: { http2_protocol_options } },
           ),
         },
       }
