@@ -3,7 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GatewayTarget, KubernetesRoute, KubernetesService, NodeService, ServiceConfigResponse } from '#codec'
+import {
+  ClusterSetService,
+  GatewayTarget,
+  KubernetesRoute,
+  KubernetesService,
+  NodeService,
+  ServiceConfigResponse,
+} from '#codec'
 import { entryFromValue } from '../entries/decode.ts'
 import { EntrySet } from '../entries/entry-source.ts'
 import { upstreamChain } from '../proxy-config/upstream-chain.ts'
@@ -37,6 +44,12 @@ const PORTS = [
   { Port: 82, Name: 'plain', Protocol: '', Default: false },
 ]
 
+const IMPORT = ClusterSetService.of({
+  Service: 'api',
+  Ports: [80, 81],
+  Exporters: [{ Datacenter: 'dc2', Ports: PORTS }],
+})
+
 /** Returns the named port and the protocol with which a gateway calls a target of the Service `api`. */
 function called(target: Partial<GatewayTarget>, { kind = 'HTTPRoute', record = {}, entries = [] as object[] } = {}) {
   const records = [KubernetesService.of({ ID: 'shop/api', ClusterIPs: ['10.0.0.1'], Ports: PORTS, ...record })]
@@ -44,7 +57,9 @@ function called(target: Partial<GatewayTarget>, { kind = 'HTTPRoute', record = {
     ...{ datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of() },
     proxy: NodeService.of({ Kind: 'api-gateway', Service: 'edge' }),
   }
-  const resolve = routeTargetResolver(context, { kubernetesServices: { ofService: () => records } })
+  const resolve = routeTargetResolver(context, { kubernetesServices: { ofService: () => records } }, (service) =>
+    service === 'api' ? IMPORT : undefined,
+  )
   const query = resolve(GatewayTarget.of({ Service: 'api', Record: 'shop/api', ...target }), kind)
   const source = new EntrySet(entries.map((entry) => entryFromValue(entry as never)))
   return query && `${query.port || 'main'} ${upstreamChain(source, query).Protocol}`
@@ -70,6 +85,15 @@ test("the ports of a headless Service, whose record has the pods' numbers, are f
   const record = { ClusterIPs: [] }
   assert.equal(called({ Port: 8082, PortName: 'plain' }, { record }), 'plain http')
   assert.equal(called({ Port: 8080, PortName: 'web' }, { record }), 'main http')
+})
+
+test('a ServiceImport is a valid backend only on its own ports', () => {
+  const imported = { ClusterSet: true, Record: '' }
+  assert.equal(called({ ...imported, Port: 80 }), 'main http')
+  assert.equal(called({ ...imported, Port: 81 }), 'main http2')
+  assert.equal(called({ ...imported, Port: 80 }, { kind: 'TCPRoute' }), 'main tcp')
+  assert.equal(called({ ...imported, Port: 82 }), undefined)
+  assert.equal(called({ ...imported, Port: 80, Service: 'unexported' }), undefined)
 })
 
 function hostsOf(left: number, closesHosts = false) {
