@@ -5,11 +5,11 @@
 export { authorizeConnection, authorizeRequest, type CallerRules } from './calls/authorize.ts'
 export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
 export { type DialAttempt, dialPlan, pickWeighted } from './calls/dial-plan.ts'
-export { type CallRequest, MAX_HEADER_VALUES } from './calls/request-headers.ts'
+export { type CallRequest, MAX_HEADER_VALUES, routeHeaderValues } from './calls/request-headers.ts'
 export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } from './calls/request-normalization.ts'
 export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
-export type { TextCondition } from './calls/text-match.ts'
+export { isFullRegexMatch, type TextCondition } from './calls/text-match.ts'
 export { compileChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
@@ -49,6 +49,7 @@ export {
   routeTargetResolver,
   withRouteTable,
 } from './gateway-api/route-targets.ts'
+export * from './gateway-api/service-routes.ts'
 export {
   createLegacyIntention,
   removeIntention,

@@ -4,6 +4,8 @@
 
 /** Service meta key with the pod's host name, if the pod can be called individually. */
 export const POD_HOSTNAME_META = 'k8s-hostname'
+/** Service meta key with the pod's namespace. */
+export const POD_NAMESPACE_META = 'k8s-namespace'
 /** Service meta key with the pod's UID. */
 export const POD_UID_META = 'pod-uid'
 /**

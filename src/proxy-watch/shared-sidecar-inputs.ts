@@ -7,6 +7,7 @@
  * - upstream queries: the registration, defaults, trust domain
  * - implicit upstreams: see transparent-watch.ts
  * - upstreams: the queries; see upstream-watch.ts
+ * - routes of the called Services: the queries, the pod's namespace; see service-routes-watch.ts
  * - intentions: the intentions for the service, and the JWT providers that they reference
  * - mesh: the `mesh` config entry
  * - leaf certificate and CA roots: this server's certificates
@@ -25,9 +26,13 @@ import {
 import { entrySource } from '#endpoints'
 import {
   type BuiltUpstream,
+  callerNamespaceOf,
   matchIntentions,
+  POD_NAMESPACE_META,
   type ProxyLeaf,
   resolveServiceConfig,
+  routedExplicitUpstream,
+  routedImplicitUpstreams,
   type TransparentInputs,
   transparentMemoKey,
   type UpstreamQuery,
@@ -36,6 +41,7 @@ import {
 import type { StoredRoots } from '#state'
 import { AsyncMemo } from './async-memo.ts'
 import { LeafWatch } from './leaf-watch.ts'
+import { ServiceRoutesWatch } from './service-routes-watch.ts'
 import type { WatchRef } from './shared-watches.ts'
 import { TransparentWatch } from './transparent-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
@@ -79,19 +85,24 @@ export interface SharedInputs {
 
 /**
  * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
- * upstreams, proxy mode and mesh gateway mode.
+ * namespace, upstreams, proxy mode and mesh gateway mode.
  */
 export function acquireSharedInputs(
   factory: WatchFactory,
-  { Proxy: own }: NodeService,
+  proxy: NodeService,
 ): Pick<WatchRef<SharedSidecarInputs>, 'part' | 'end'> {
   // The registration fields that the shared inputs depend on.
-  const { DestinationServiceName, Mode, MeshGateway, Upstreams } = own
+  const { DestinationServiceName, Mode, MeshGateway, Upstreams } = proxy.Proxy
+  const namespace = callerNamespaceOf(proxy)
   const serviceInputs = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
   const key = JSON.stringify(serviceInputs, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
   const make = (onChange: () => void) =>
-    new SharedSidecarInputs(factory, NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs }), onChange)
-  return factory.common(`sidecars ${key}`, make)
+    new SharedSidecarInputs(
+      factory,
+      NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs, Meta: { [POD_NAMESPACE_META]: namespace } }),
+      onChange,
+    )
+  return factory.common(`sidecars ${key} ${namespace}`, make)
 }
 
 /**
@@ -111,6 +122,7 @@ export class SharedSidecarInputs implements WatchHandle {
   readonly #serviceInputs = new Memo<ServiceInputs>()
   readonly #upstreams: UpstreamWatch
   readonly #transparent: TransparentWatch
+  readonly #routes: ServiceRoutesWatch
   readonly #leafs: LeafWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
@@ -128,6 +140,7 @@ export class SharedSidecarInputs implements WatchHandle {
     this.#mesh = factory.table()
     this.#upstreams = new UpstreamWatch(factory)
     this.#transparent = new TransparentWatch(factory)
+    this.#routes = new ServiceRoutesWatch(factory)
     this.#leafs = new LeafWatch(factory)
   }
 
@@ -151,13 +164,19 @@ export class SharedSidecarInputs implements WatchHandle {
     )
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const unnamed = await this.#transparent.get(context)
-    const [leaf, built] = await Promise.all([
+    const called = [...questions, ...(unnamed?.queries ?? [])]
+    const [leaf, built, routingOf] = await Promise.all([
       this.#leafs.get(service),
-      this.#upstreams.build([...questions, ...(unnamed?.queries ?? [])]),
+      this.#upstreams.build(called),
+      this.#routes.get(context, called),
     ])
-    const upstreams = built.slice(0, questions.length)
-    const transparent = unnamed && { ...unnamed, upstreams: built.slice(questions.length) }
-    const { warnings } = this.#upstreams
+    const here = this.#datacenter
+    const upstreams = questions.map((query, index) =>
+      routingOf ? routedExplicitUpstream(query, built[index]!, routingOf, here) : built[index]!,
+    )
+    const implicit = unnamed && { routes: unnamed.routes, upstreams: built.slice(questions.length) }
+    const transparent = implicit && routingOf ? routedImplicitUpstreams(implicit, routingOf, here) : implicit
+    const warnings = [...new Set([...this.#upstreams.warnings, ...this.#routes.warnings])]
     const serviceInputs = this.#serviceInputs.get(
       [
         ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
@@ -171,7 +190,7 @@ export class SharedSidecarInputs implements WatchHandle {
   /** Stops all watches. */
   end(): void {
     const tables = [this.#caRoots, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
-    for (const part of [...tables, this.#upstreams, this.#transparent, this.#leafs]) part.end()
+    for (const part of [...tables, this.#upstreams, this.#transparent, this.#routes, this.#leafs]) part.end()
   }
 
   #defaultsQuery() {

@@ -154,7 +154,7 @@ export const ServiceParent = struct('ServiceParent', {
   /** The ID of the KubernetesService record; empty for a ServiceImport. */
   Record: string,
   ClusterSet: bool,
-  /** 0 for all ports. */
+  /** The port of the Service or ServiceImport. */
   Port: int,
   /** If set, the route applies only to callers in this namespace. */
   CallerNamespace: string,

@@ -11,12 +11,12 @@ import type { TableFilters, TableRoute, TableTarget } from './route-table-types.
 export type * from './route-table-types.ts'
 
 /** Returns the upstream query for a target of a route, or undefined if the target is invalid. */
-export type TargetResolver = (target: GatewayTarget, routeKind: string) => UpstreamQuery | undefined
+export type TargetResolver<Q = UpstreamQuery> = (target: GatewayTarget, routeKind: string) => Q | undefined
 
 /** Routes, and the distinct queries for the upstreams that they refer to. */
-export interface CompiledRoutes {
+export interface CompiledRoutes<Q = UpstreamQuery> {
   readonly routes: readonly TableRoute[]
-  readonly queries: readonly UpstreamQuery[]
+  readonly queries: readonly Q[]
 }
 
 const ANY_REQUEST: GatewayRouteMatch = {
@@ -38,12 +38,12 @@ export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
  *
  * @param options.originatesTls - whether the proxy applies a backend's `TLS`, as only gateways do
  */
-export function compileRoutes(
+export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   records: readonly KubernetesRoute[],
-  resolve: TargetResolver,
+  resolve: TargetResolver<Q>,
   { originatesTls = false } = {},
-): CompiledRoutes {
-  const queries = new Map<string, UpstreamQuery>()
+): CompiledRoutes<Q> {
+  const queries = new Map<string, Q>()
   const routes = records.toSorted(byRouteAge).flatMap(({ ID, Kind, Rules }) => {
     const targetOf = (given: GatewayTarget): TableTarget => {
       const target = originatesTls ? given : { ...given, TLS: null }

@@ -3,7 +3,7 @@
  */
 import type { ClusterSetService, GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
-import { isL7Protocol, servicePortName } from '../names.ts'
+import { servicePortName } from '../names.ts'
 import { backendUpstreamQuery } from '../proxy-config/build-ingress.ts'
 import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
 import { clusterSetIdSuffix, clusterSetSelection } from '../proxy-config/cluster-set.ts'
@@ -110,7 +110,6 @@ export function withRouteTable(
   const ids = new Set(Table.Routes.flatMap(tableTargets).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
-    Protocol: isL7Protocol(upstream.Protocol) ? upstream.Protocol : 'http',
     Routing: { Table, Upstreams: [...ids].flatMap((id) => built.get(id) ?? []) },
   }
 }

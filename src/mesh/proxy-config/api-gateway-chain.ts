@@ -67,7 +67,7 @@ export function buildVirtualHostUpstream(
 }
 
 /** Returns the first node of a service's chain after its router. */
-export function backendEntryNode({ Chain }: ResolvedUpstream): string {
+export function backendEntryNode({ Chain }: Pick<ResolvedUpstream, 'Chain'>): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
 }

@@ -22,6 +22,13 @@ export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfi
   ...Transparent.Upstreams.map(({ Upstream }) => Upstream),
 ]
 
+/** A Gateway API route makes Envoy parse HTTP even if the port's protocol is `tcp`. */
+const isHttp = ({ Protocol, Routing }: ResolvedUpstream): boolean => isL7Protocol(Protocol) || Routing !== undefined
+
+/** A new HTTP filter drains the filter chain's connections, so only a route that needs the CORS filter adds it. */
+const hasCors = ({ Routing }: ResolvedUpstream): boolean =>
+  Routing?.Table.Routes.some((route) => [route, ...route.Backends].some(({ Filters }) => Filters.CORS)) ?? false
+
 /** The listener of an upstream. */
 export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
@@ -37,7 +44,7 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
  * connections that are open on the old listener would keep routing to removed clusters.
  */
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
-  if (!isL7Protocol(upstream.Protocol)) return []
+  if (!isHttp(upstream)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
   const { Routing } = upstream
   const routes = Routing && tableRoutes(Routing.Table, new Map(Routing.Upstreams.map((each) => [each.ID, each])))
@@ -85,13 +92,13 @@ export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
 export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
-  if (!isL7Protocol(Protocol))
+  if (!isHttp(upstream))
     return tcpProxyWithRetries(statPrefix, { ...tcpDestination(Splits), ...tcpHashPolicy(upstream) })
   return httpConnectionManager({
     statPrefix,
     protocol: Protocol,
     routes,
-    filters: upstream.Routing ? [CORS_FILTER] : [],
+    filters: hasCors(upstream) ? [CORS_FILTER] : [],
   })
 }
 

@@ -1,0 +1,137 @@
+/**
+ * Selects the routes whose parent is a Service or ServiceImport, and applies them to the upstreams of a caller's sidecar.
+ *
+ * A routed upstream keeps its ID, and with it its filter chain, so a change of routes reaches open connections without
+ * closing them.
+ */
+import { foldCase } from '#base'
+import type { KubernetesRoute, KubernetesService, NodeService, ServiceParent } from '#codec'
+import type { EntrySource } from '../entries/entry-source.ts'
+import { POD_NAMESPACE_META } from '../pod-registration.ts'
+import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
+import { clusterIpsOf, type ImplicitRoute } from '../proxy-config/implicit-routes.ts'
+import type { TransparentInputs } from '../proxy-config/transparent.ts'
+import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
+
+/** One port of a Service or ServiceImport, with the routes that apply to one caller. */
+export interface RoutedPort {
+  readonly parent: ServiceParent
+  /** Never empty. */
+  readonly routes: readonly KubernetesRoute[]
+}
+
+/** Returns the Kubernetes namespace of a sidecar's pod. It is empty for a machine, which has no consumer routes. */
+export const callerNamespaceOf = ({ Meta }: Pick<NodeService, 'Meta'>): string => Meta?.[POD_NAMESPACE_META] ?? ''
+
+/** The kinds of config entries that take precedence over the routes of a Service. */
+export const OVERRIDING_KINDS = ['service-router', 'service-splitter'] as const
+
+/** Returns the kind of the config entry that takes precedence over the routes of a service's Kubernetes Services. */
+export const overridingKind = (entries: Pick<EntrySource, 'get'>, service: string): string | undefined =>
+  OVERRIDING_KINDS.find((kind) => entries.get(kind, service) !== undefined)
+
+/**
+ * Returns the ports of a service that have routes for a caller. On each port, the routes of the caller's own namespace
+ * replace those of the Service's namespace, and GRPCRoutes replace HTTPRoutes.
+ */
+export function routedPorts(
+  records: readonly KubernetesRoute[],
+  service: string,
+  callerNamespace: string,
+): readonly RoutedPort[] {
+  const attached = records.flatMap((route) =>
+    (route.Kind === 'TCPRoute' ? [] : (route.Services ?? []))
+      .filter(({ Service }) => foldCase(Service) === foldCase(service))
+      .filter(({ CallerNamespace }) => CallerNamespace === '' || CallerNamespace === callerNamespace)
+      .map((parent) => ({ parent, route })),
+  )
+  const byPort = Map.groupBy(attached, ({ parent }) => `${parent.ClusterSet} ${parent.Record} ${parent.Port}`)
+  return [...byPort.values()].map((all) => {
+    const ofCaller = preferred(all, ({ parent }) => parent.CallerNamespace !== '')
+    const winners = preferred(ofCaller, ({ route }) => route.Kind === 'GRPCRoute')
+    return { parent: winners[0]!.parent, routes: [...new Set(winners.map(({ route }) => route))] }
+  })
+}
+
+const preferred = <T>(items: readonly T[], isPreferred: (item: T) => boolean): readonly T[] =>
+  items.some(isPreferred) ? items.filter(isPreferred) : items
+
+/** A routed port, and the function that makes an upstream follow its routes. */
+export interface PortRouting {
+  readonly parent: ServiceParent
+  /** Undefined for a ServiceImport. */
+  readonly record: KubernetesService | undefined
+  /** @param id - the ID of the resulting upstream */
+  apply(built: BuiltUpstream, id: string): BuiltUpstream
+}
+
+/** Returns the routed ports of a service in the local datacenter. */
+export type RoutingLookup = (service: string) => readonly PortRouting[]
+
+/** Applies routes to an explicit upstream, which calls the Service that has the service's qualified name. */
+export function routedExplicitUpstream(
+  { name, port, datacenter }: UpstreamQuery,
+  built: BuiltUpstream,
+  routingOf: RoutingLookup,
+  here: string,
+): BuiltUpstream {
+  if (datacenter !== here) return built
+  const routing = routingOf(name).find(({ parent, record }) => {
+    const called = record?.Ports?.find(({ Name, Default }) => (port === '' ? Default : !Default && Name === port))
+    return record?.AppliesToVirtualIPs && called?.Port === parent.Port
+  })
+  return routing?.apply(built, built.upstream.ID) ?? built
+}
+
+/**
+ * Applies routes to the implicit upstreams. With flat names, one upstream can stand for several ports and for the
+ * Services of several tenants. The routed ClusterIP and port then get an upstream of their own.
+ */
+export function routedImplicitUpstreams(
+  inputs: TransparentInputs,
+  routingOf: RoutingLookup,
+  here: string,
+): TransparentInputs {
+  const routes = [...inputs.routes]
+  const routedIds = new Map<string, PortRouting>()
+  const split: BuiltUpstream[] = []
+  for (const [index, route] of inputs.routes.entries()) {
+    const { Service, Datacenter } = route.called
+    const { clusterSet } = route
+    const ofImport =
+      clusterSet && routingOf(Service).find(({ parent }) => parent.ClusterSet && parent.Port === clusterSet.port)
+    if (ofImport) routedIds.set(route.id, ofImport)
+    for (const routing of Datacenter === here ? routingOf(Service) : []) {
+      const { parent, record } = routing
+      const clusterIps = (record ? clusterIpsOf(record) : []).map((address) => ({ address, port: parent.Port }))
+      const isRouted = ({ address, port }: ClusterIp) => port === parent.Port && has(clusterIps, address, port)
+      if (!clusterIps.some(({ address, port }) => receives(route, record, address, port))) continue
+      if (record?.AppliesToVirtualIPs && route.clusterIps.every(isRouted)) {
+        routedIds.set(route.id, routing)
+        continue
+      }
+      const id = `${route.id}?parent=${parent.Record}:${parent.Port}`
+      routes[index] = { ...route, clusterIps: routes[index]!.clusterIps.filter((each) => !isRouted(each)) }
+      routes.push({ ...route, id, isFallback: false, virtualPorts: [], clusterIps })
+      split.push(routing.apply(inputs.upstreams[index]!, id))
+    }
+  }
+  if (routedIds.size + split.length === 0) return inputs
+  // The virtual IP of a named port has the same upstream ID as the Service's port.
+  const upstreams = inputs.upstreams.map((built, index) => {
+    const { id } = inputs.routes[index]!
+    return routedIds.get(id)?.apply(built, id) ?? built
+  })
+  return { routes, upstreams: [...upstreams, ...split] }
+}
+
+type ClusterIp = ImplicitRoute['clusterIps'][number]
+
+const has = (clusterIps: readonly ClusterIp[], address: string, port: number): boolean =>
+  clusterIps.some((each) => each.address === address && each.port === port)
+
+/** Whether connections to a ClusterIP and port go to an implicit upstream, possibly as the main port's fallback. */
+function receives({ clusterIps }: ImplicitRoute, record: KubernetesService | undefined, address: string, port: number) {
+  const isSecondary = record?.Ports?.some(({ Port, Default }) => Port === port && !Default)
+  return has(clusterIps, address, port) || (!isSecondary && has(clusterIps, address, 0))
+}

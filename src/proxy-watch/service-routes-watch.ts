@@ -1,0 +1,129 @@
+/**
+ * Watches the Gateway API routes of the Services that a sidecar calls, and the upstreams of their backends.
+ *
+ * Each input and what it depends on:
+ * - the called services that have routes: the sidecar's upstreams, and the routes of those services only
+ * - a service's route tables: its routes, its router and splitter, and the Kubernetes Services of parents and backends
+ * - backends: their queries; see upstream-watch.ts
+ */
+import { IdentityMemo } from '#base'
+import type { KubernetesService, ServiceParent } from '#codec'
+import { clusterSetService, entrySource } from '#endpoints'
+import {
+  type BuiltUpstream,
+  callerNamespaceOf,
+  compileRoutes,
+  isMissingBackend,
+  overridingKind,
+  type PortRouting,
+  type ResolvedUpstream,
+  type RouteTable,
+  type RoutingLookup,
+  routedPorts,
+  routeTargetResolver,
+  type UpstreamContext,
+  type UpstreamQuery,
+  withRouteTable,
+} from '#mesh'
+import type { ReadTx } from '#state'
+import { UpstreamWatch } from './upstream-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type StateWatch, WatchMap } from './watches.ts'
+
+interface PortTable {
+  readonly parent: ServiceParent
+  readonly record: KubernetesService | undefined
+  readonly table: RouteTable
+  readonly queries: readonly UpstreamQuery[]
+}
+
+/** The routed copies of upstreams by ID, memoized by the table, the upstream and the backends' upstreams. */
+const routedUpstreams = new IdentityMemo<Map<string, ResolvedUpstream>>()
+
+/** The watches for the routes of one group of sidecars. */
+export class ServiceRoutesWatch {
+  readonly #factory: WatchFactory
+  readonly #routed: StateWatch<readonly string[]>
+  readonly #tables = new WatchMap<StateWatch<readonly PortTable[]>>()
+  /** Keeps a backend's query, and so its upstream, unchanged while only the routes that refer to it change. */
+  readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
+  readonly #backends: UpstreamWatch
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+    this.#routed = factory.table()
+    this.#backends = new UpstreamWatch(factory)
+  }
+
+  /** Warnings about the upstreams of backends. */
+  get warnings(): readonly string[] {
+    return this.#backends.warnings
+  }
+
+  /**
+   * @param called - the queries of the sidecar's upstreams
+   * @returns undefined if no called service has routes
+   */
+  async get(context: UpstreamContext, called: readonly UpstreamQuery[]): Promise<RoutingLookup | undefined> {
+    const { datacenter, trustDomain, defaults } = context
+    const routed = this.#routed.get(called, (tx) => {
+      const names = new Set(
+        called.flatMap((query) => (query.clusterSet || query.datacenter === datacenter ? query.name : [])),
+      )
+      return [...names].filter((name) => tx.kubernetesRoutes.ofService(name).length > 0)
+    })
+    this.#tables.keepOnly(routed)
+    const tables = routed.map((name) =>
+      this.#tables
+        .of(name, () => this.#factory.table())
+        .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name)),
+    )
+    const queries = new Map(tables.flat().flatMap((each) => each.queries.map((query) => [query.id, query] as const)))
+    this.#queries.keepOnly(queries.keys())
+    const built = await this.#backends.build([...queries.values()].map((query) => this.#stable(query)))
+    if (routed.length === 0) return undefined
+    const backends = new Map(built.flatMap((each) => (isMissingBackend(each) ? [] : [[each.upstream.ID, each]])))
+    const routings = new Map(routed.map((name, at) => [name, tables[at]!.map((each) => routingOf(each, backends))]))
+    return (service) => routings.get(service) ?? []
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    for (const part of [this.#routed, this.#tables, this.#queries, this.#backends]) part.end()
+  }
+
+  #stable(query: UpstreamQuery): UpstreamQuery {
+    const content = JSON.stringify(query, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
+    return this.#queries.of(query.id, () => new Memo()).get([content], () => query)
+  }
+}
+
+function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readonly PortTable[] {
+  const ports = routedPorts(tx.kubernetesRoutes.ofService(service), service, callerNamespaceOf(context.proxy))
+  const isOverridden = overridingKind(entrySource(tx), service) !== undefined
+  const resolve = routeTargetResolver(context, tx, (name) => clusterSetService(tx, context.datacenter, name))
+  return ports.flatMap(({ parent, routes: records }) => {
+    const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)
+    if (!parent.ClusterSet && (isOverridden || !record)) return []
+    const { routes: Routes, queries } = compileRoutes(records, resolve)
+    // A redirect keeps the port that the client dialed, which an explicit upstream does not share with the Service.
+    return { parent, record, queries, table: { Routes, Port: 0, IsTls: false, Untimed: true } }
+  })
+}
+
+function routingOf(
+  { parent, record, table, queries }: PortTable,
+  all: ReadonlyMap<string, BuiltUpstream>,
+): PortRouting {
+  const backends = queries.flatMap(({ id }) => all.get(id) ?? [])
+  const upstreams = backends.map(({ upstream }) => upstream)
+  const apply: PortRouting['apply'] = (built, ID) => {
+    const { upstream: plain } = built
+    const known = routedUpstreams.get([table, plain, ...upstreams], () => new Map())
+    const named = ID === plain.ID ? plain : { ...plain, ID, Listener: { ...plain.Listener, Name: ID } }
+    const upstream = known.get(ID) ?? withRouteTable(named, table, new Map(upstreams.map((each) => [each.ID, each])))
+    known.set(ID, upstream)
+    return { ...built, upstream, clusters: [...backends.flatMap(({ clusters }) => clusters), ...built.clusters] }
+  }
+  return { parent, record, apply }
+}
