@@ -17,6 +17,7 @@ import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecords } from './gateway-api-records.ts'
 import { GatewayApiRoutes, type SharedObjects } from './gateway-api-routes.ts'
 import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
+import type { RecordLookup } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** How long the controller trusts what it has read from the servers. */
@@ -126,14 +127,19 @@ export class ApiGateways {
     }
   }
 
-  /** Asks the servers about the backends that have no Kubernetes Service. */
+  /** Provides the records of the cluster's Services. Call it whenever they may have changed. */
+  setServiceRecords(recordsOf: RecordLookup): void {
+    this.#routes.setServiceRecords(recordsOf)
+  }
+
+  /** Asks the servers about the backends that have no Kubernetes Service, and the config entries of Service parents. */
   readMeshNames(client: HttpClient): Promise<void> {
     return this.#routes.readMeshNames(client)
   }
 
   /** Whether a route's status waits for readMeshNames(). */
   get needsMeshNames(): boolean {
-    return this.#plan?.routes.some(({ isPending }) => isPending) === true
+    return this.#routes.hasNewParents || this.#plan?.routes.some(({ isPending }) => isPending) === true
   }
 
   /** The gateways whose planned record the servers have. */

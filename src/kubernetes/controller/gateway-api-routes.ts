@@ -20,6 +20,7 @@ import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
 import { MeshServiceNames } from './mesh-service-names.ts'
 import { ReferencedObjects } from './referenced-objects.ts'
+import { type RecordLookup, ServiceParents } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 const CONFIG_MAPS: Resource = { group: '', version: 'v1', plural: 'configmaps', kind: 'ConfigMap', namespaced: true }
@@ -42,6 +43,7 @@ export class GatewayApiRoutes {
   readonly #services: Informer<BackendService>
   readonly #configMaps: ReferencedObjects
   readonly #meshNames = new MeshServiceNames()
+  readonly #serviceParents = new ServiceParents()
   /** The mesh services of the backends that have no Kubernetes Service. */
   #unlisted: readonly string[] = []
 
@@ -86,7 +88,9 @@ export class GatewayApiRoutes {
         unlisted.add(name)
         return this.#meshNames.has(name)
       }
-      const plan = planRoutes(parents, { ...shared, ...this.#objects(), podNamespaces, isMeshService })
+      const objects = this.#objects()
+      const attachToService = this.#settings.apiGateways.meshRoutes ? this.#serviceParents.attacher(objects) : undefined
+      const plan = planRoutes(parents, { ...shared, ...objects, podNamespaces, isMeshService, attachToService })
       this.#unlisted = [...unlisted]
       if (await this.#configMaps.settle()) return plan
     }
@@ -109,6 +113,16 @@ export class GatewayApiRoutes {
 
   async readMeshNames(client: HttpClient): Promise<void> {
     if (await this.#meshNames.read(client, this.#unlisted)) this.#onChange()
+    if (await this.#serviceParents.readEntries(client)) this.#onChange()
+  }
+
+  /** Whether readMeshNames() has yet to look for the config entries of some Service parent. */
+  get hasNewParents(): boolean {
+    return this.#serviceParents.hasNewParents
+  }
+
+  setServiceRecords(recordsOf: RecordLookup): void {
+    if (this.#serviceParents.setRecords(recordsOf)) this.#onChange()
   }
 
   /** @throws the first error, after trying all objects */

@@ -23,6 +23,7 @@ export interface BackendPort {
   readonly port: number
   readonly targetPort?: number | string
   readonly protocol?: string
+  readonly appProtocol?: string
 }
 
 /** The fields of a Service or ServiceImport that are needed to resolve a backend or a parent. */

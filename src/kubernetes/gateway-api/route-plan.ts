@@ -27,8 +27,10 @@ export interface ServiceAttachment {
   readonly services: readonly ServiceParent[]
   /** The route's `Accepted` condition, if the parent does not accept the route. */
   readonly refusal?: Condition | undefined
-  /** A namespace whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
-  readonly grantless?: string | undefined
+  /** The route's `Accepted` condition otherwise. The record keeps the parent even if the condition is false. */
+  readonly accepted?: Condition
+  /** The namespaces whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
+  readonly grantless?: readonly string[]
 }
 
 export interface RouteObjects extends BackendObjects, EntryContext, PolicyObjects {
@@ -120,10 +122,10 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   const references = referencesOf(kind, route, accepted, context)
   const translated = translateRoute(kind, route, references)
   const rejection = translated.rejection ?? (accepted.length > 0 ? takeRecord(route, context.counts) : undefined)
-  const parents = attachments.map(({ parentRef, refusal = rejection }) => ({
+  const parents = attachments.map(({ parentRef, refusal = rejection, accepted: own }) => ({
     parentRef,
     conditions: [
-      refusal ?? acceptedCondition(),
+      refusal ?? own ?? acceptedCondition(),
       resolvedCondition(references.problems),
       ...(refusal === undefined && translated.partial ? [translated.partial] : []),
       ...ignoredFieldsConditions(translated.ignored),

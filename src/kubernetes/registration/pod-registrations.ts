@@ -109,6 +109,9 @@ export class PodRegistrations {
     return this.#isPlanned ? this.#model.namespaces : undefined
   }
 
+  /** Returns the desired records of the Service `<namespace>/<name>`. Complete once `namespaces` is defined. */
+  readonly recordsOf = (key: string) => this.#model.outcomeOf(key).records
+
   /** The cached injected pods, trimmed. The cache may lag behind the cluster. */
   async pods(): Promise<readonly MeshPod[]> {
     await this.#pods.ready

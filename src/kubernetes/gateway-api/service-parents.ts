@@ -1,0 +1,155 @@
+/**
+ * Attaches routes to the ports of Services and ServiceImports, whose callers then apply them. No I/O.
+ *
+ * A producer route is in its parent's namespace and applies to all callers. A consumer route is in another namespace and
+ * applies only to the pods there. Which of several routes and config entries wins is decided by the servers, so that
+ * traffic does not wait for the controller. Here, precedence only determines the status.
+ *
+ * Source: GEP-1294 and GEP-1748 of the Gateway API.
+ */
+import { type KubernetesService, ServiceParent } from '#codec'
+import { qualifiedName } from '#mesh'
+import { BACKEND_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
+import { type Condition, condition, type RouteKind } from './objects.ts'
+import type { ParentReference, Route } from './route-objects.ts'
+import type { RouteObjects, ServiceAttachment } from './route-plan.ts'
+
+export interface ServiceParentObjects extends Pick<RouteObjects, 'routes' | 'services' | 'imports'> {
+  /** Returns the records that the controller publishes for the Service `<namespace>/<name>`. */
+  recordsOf(key: string): readonly KubernetesService[]
+  /** Returns the kind of the config entry that takes precedence over the routes of a mesh service. */
+  overridingKindOf(service: string): string | undefined
+}
+
+const HTTP_PROTOCOLS: ReadonlySet<string> = new Set([
+  ...['http', 'http2', 'grpc'],
+  ...['kubernetes.io/h2c', 'kubernetes.io/ws'],
+])
+
+const keyOf = ({ metadata }: BackendService): string => `${metadata.namespace}/${metadata.name}`
+const notAccepted = (reason: string, message: string) => condition('Accepted', false, reason, message)
+const refused = (reason: string, message: string): ServiceAttachment => ({
+  services: [],
+  refusal: notAccepted(reason, message),
+})
+
+function parentKindOf({ group, kind }: ParentReference): 'Service' | 'ServiceImport' | undefined {
+  // The CRDs default `group` to the Gateway API's, so the core group is always spelled out. Other meshes accept `core`.
+  if (kind === 'Service' && (group === '' || group === 'core')) return kind
+  return group === BACKEND_IMPORTS.group && kind === 'ServiceImport' ? kind : undefined
+}
+
+/** Returns the function that attaches a route to a Service or ServiceImport. */
+export function serviceAttacher(objects: ServiceParentObjects): NonNullable<RouteObjects['attachToService']> {
+  const resolve = parentResolver(objects)
+  const portKey = ({ Service, Record, Port, CallerNamespace }: ServiceParent) =>
+    [Service, Record, Port, CallerNamespace].join(' ')
+  const grpcRoutes = new Map<string, Route>()
+  for (const route of objects.routes.GRPCRoute ?? []) {
+    for (const parent of route.spec.parentRefs ?? []) {
+      for (const each of resolve('GRPCRoute', route, parent)?.services ?? []) grpcRoutes.set(portKey(each), route)
+    }
+  }
+  const acceptedOf = (kind: RouteKind, services: readonly ServiceParent[]): Condition => {
+    const { Service, ClusterSet } = services[0]!
+    const entry = ClusterSet ? undefined : objects.overridingKindOf(Service)
+    if (entry !== undefined) {
+      return notAccepted('Conflicted', `the ${entry} "${Service}" takes precedence: delete it to apply this route`)
+    }
+    const free = services.filter((each) => kind === 'GRPCRoute' || !grpcRoutes.has(portKey(each)))
+    if (free.length === 0) {
+      const { name } = grpcRoutes.get(portKey(services[0]!))!.metadata
+      return notAccepted('Conflicted', `GRPCRoute "${name}" has the same parent and port, and takes precedence`)
+    }
+    const ports = `port${free.length > 1 ? 's' : ''} ${free.map(({ Port }) => Port).join(', ')}`
+    const { CallerNamespace } = free[0]!
+    const callers = CallerNamespace === '' ? '' : ` from namespace "${CallerNamespace}"`
+    return condition('Accepted', true, 'Accepted', `the route applies to calls${callers} to ${ports}`)
+  }
+  return (kind, route, parent) => {
+    const found = resolve(kind, route, parent)
+    if (found === undefined || found.refusal) return found
+    return { ...found, accepted: acceptedOf(kind, found.services), grantless: grantlessNamespaces(route) }
+  }
+}
+
+function parentResolver({ services = [], imports, recordsOf }: ServiceParentObjects) {
+  const byKey = (all: readonly BackendService[]) => new Map(all.map((each) => [keyOf(each), each]))
+  const known = { Service: byKey(services), ServiceImport: byKey(imports ?? []) }
+  return (routeKind: RouteKind, { metadata }: Route, parent: ParentReference): ServiceAttachment | undefined => {
+    const kind = parentKindOf(parent)
+    if (kind === undefined) return undefined
+    const { name, namespace = metadata.namespace ?? '' } = parent
+    const key = `${namespace}/${name}`
+    const what = `${kind} "${key}"`
+    const ClusterSet = kind === 'ServiceImport'
+    if (routeKind === 'TCPRoute') return refused('UnsupportedValue', `a TCPRoute cannot have a ${kind} as its parent`)
+    if (ClusterSet && imports === undefined) {
+      return refused('UnsupportedValue', `${what} can be a parent only with connectInject.multiClusterServices.enabled`)
+    }
+    const object = known[kind].get(key)
+    if (object === undefined) {
+      return refused('NoMatchingParent', `${what} does not exist, or its namespace is excluded from the mesh`)
+    }
+    const { type, clusterIP } = object.spec ?? {}
+    if (type === 'ExternalName' || type === 'Headless' || clusterIP === 'None') {
+      const has = type === 'ExternalName' ? 'has the type ExternalName' : 'is headless'
+      return refused('UnsupportedValue', `${what} ${has}, so it has no IP whose calls could be routed`)
+    }
+    const record = ClusterSet ? undefined : recordsOf(key).find(({ ClusterIPs }) => ClusterIPs?.length)
+    if (!ClusterSet && record === undefined) {
+      const reason = 'none of its ready pods is injected with a transparent proxy, or it has the label service-ignore'
+      return refused('NoMatchingParent', `${what} is not in the mesh: ${reason}`)
+    }
+    const ports = httpPortsOf(object, parent, what)
+    if (!Array.isArray(ports)) return ports
+    const fields = {
+      ...{ Service: record?.Service ?? qualifiedName(namespace, name), Record: record?.ID ?? '', ClusterSet },
+      CallerNamespace: namespace === metadata.namespace ? '' : (metadata.namespace ?? ''),
+    }
+    return { services: ports.map(({ port: Port }) => ServiceParent.of({ ...fields, Port })) }
+  }
+}
+
+/**
+ * A port without `appProtocol` may carry TLS or any other protocol, which a route would break. It counts as HTTP only if
+ * the route can mean no other port.
+ */
+function httpPortsOf(
+  { spec }: BackendService,
+  { port, sectionName }: ParentReference,
+  what: string,
+): BackendPort[] | ServiceAttachment {
+  const selected = (spec?.ports ?? []).filter(
+    ({ protocol = 'TCP', ...each }) =>
+      protocol === 'TCP' && (port ?? each.port) === each.port && (sectionName ?? each.name) === each.name,
+  )
+  const [first] = selected
+  if (first === undefined) {
+    const wanted = [port ?? [], sectionName === undefined ? [] : `named "${sectionName}"`].flat()
+    return refused('NoMatchingParent', [`${what} has no TCP port`, ...wanted].join(' '))
+  }
+  const ports = selected.filter(({ appProtocol }) =>
+    appProtocol ? HTTP_PROTOCOLS.has(appProtocol.toLowerCase()) : selected.length === 1,
+  )
+  if (ports.length > 0) return ports
+  return refused(
+    'UnsupportedProtocol',
+    selected.length === 1
+      ? `port ${first.port} of ${what} has the appProtocol "${first.appProtocol}", which is not HTTP`
+      : `no port of ${what} is known to be HTTP: set appProtocol on the port, or name the port in the parentRef`,
+  )
+}
+
+/**
+ * Returns the namespaces whose backends need no ReferenceGrant. A consumer route only redirects its own namespace's
+ * calls. But a producer route could use its callers' identities to send requests of its choice to another namespace.
+ */
+function grantlessNamespaces({ metadata: { namespace: own }, spec }: Route): readonly string[] {
+  if (spec.parentRefs?.some((parent) => parentKindOf(parent) && (parent.namespace ?? own) === own)) return []
+  return (spec.rules ?? []).flatMap(({ backendRefs = [], filters = [] }) => {
+    const all = [...filters, ...backendRefs.flatMap((backend) => backend.filters ?? [])]
+    const mirrors = all.flatMap(({ requestMirror }) => requestMirror?.backendRef ?? [])
+    return [...backendRefs, ...mirrors].flatMap(({ namespace }) => namespace ?? [])
+  })
+}
