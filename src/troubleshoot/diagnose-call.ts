@@ -10,6 +10,7 @@ import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrati
 import { gatewayHops, healthHop, healthyInstancesOf } from './diagnose-target.ts'
 import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
+import { routeHops } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Whether a call works, and why. */
@@ -28,10 +29,11 @@ export interface CallDiagnosis {
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
-  const found = [...callerHops(facts), ...caHops(facts), ...chainHops(facts)]
+  const found = [...callerHops(facts), ...caHops(facts), ...routingHops(facts)]
   const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
   // The proxy's config depends on all earlier hops, so the config is checked only if no earlier hop is broken.
-  const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
+  // Proxies do not report the clusters of a route's backends.
+  const all = facts.routed || Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
   const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
   const base = { Source, Destination, Datacenter, Hops: all }
   if (!first) return { ...base, Verdict: 'works', Text: `${Source} can call ${Destination}` }
@@ -135,6 +137,16 @@ function trustHop(
   }
   const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
   return broken('certificate', text, { Command: 'hanse federation status' })
+}
+
+function routingHops(facts: CallFacts): readonly Hop[] {
+  const { question, routedPorts, routed, mayCallParent } = facts
+  const { source, destination } = question
+  const hops = [...(routed ? [] : chainHops(facts)), ...routeHops(question, routedPorts, routed)]
+  if (mayCallParent === undefined || valueOr(mayCallParent, true)) return hops
+  const text = `intentions do not allow ${source} to call ${destination}, so its sidecar does not apply the routes`
+  const Command = `hanse intention create -allow ${shellWord(source)} ${shellWord(destination)}`
+  return [broken('intention', text, { Command }), ...hops]
 }
 
 function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop[] {

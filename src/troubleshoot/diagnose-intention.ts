@@ -83,7 +83,8 @@ function needsIntentionToItself({ question, caller }: CallFacts, datacenter: str
   return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
 }
 
-const protocolOf = ({ chain }: CallFacts): string => valueOr(chain, undefined)?.Protocol ?? 'tcp'
+const protocolOf = ({ chain, routed }: CallFacts): string =>
+  routed ? 'http' : (valueOr(chain, undefined)?.Protocol ?? 'tcp')
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 

@@ -11,6 +11,8 @@ import type {
   ProxiesReply,
 } from '#codec'
 import type { CallRequest } from '#mesh'
+import type { PortRoutes } from './routes/gather-routes.ts'
+import type { RoutedCall } from './routes/routed-call.ts'
 
 /** A query's result, or its error. */
 export type Fetched<T> =
@@ -94,6 +96,12 @@ export interface CallFacts {
   readonly upstreamId: string
   readonly authority: Fetched<IndexedCARoots>
   readonly chain: Fetched<CompiledDiscoveryChain>
+  /** The destination's ports that have Gateway API routes for the source. */
+  readonly routedPorts: readonly PortRoutes[]
+  /** Set if routes apply to the call. `clusters` are then those of the matching rule's backends. */
+  readonly routed: RoutedCall | undefined
+  /** For a routed call, whether the source may call the destination, without which its sidecar does not know the routes. */
+  readonly mayCallParent: Fetched<boolean> | undefined
   readonly clusters: readonly ClusterFacts[]
   /** The mesh gateways as seen from the source service's datacenter. */
   readonly gateways: Fetched<GatewaysByDatacenter>

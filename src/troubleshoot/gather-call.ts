@@ -11,10 +11,12 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { connectCa, federationState, health, intention } from '#endpoints'
-import { applyChainRouter, isL7Protocol } from '#mesh'
+import { applyChainRouter, backendEntryNode, isL7Protocol } from '#mesh'
 import { gatherChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
+import { gatherRoutes } from './routes/gather-routes.ts'
+import { routedCall } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
 /** If a splitter has more destinations than this, only those with the largest weights are checked. */
@@ -36,11 +38,22 @@ export async function gatherCall(question: CallQuery, client: TroubleshootClient
     Service?.Kind === 'connect-proxy' ? [Service] : [],
   )
   const sidecar = sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
-  const { id: upstreamId, chain } = await gatherChain(client, question, {
-    sidecar,
-    trustDomain: valueOr(authority, undefined)?.TrustDomain ?? '',
+  const trustDomain = valueOr(authority, undefined)?.TrustDomain ?? ''
+  const { id: upstreamId, overrides, chain } = await gatherChain(client, question, { sidecar, trustDomain })
+  const routedPorts = overrides.datacenter === datacenter ? (await gatherRoutes(client, question, sidecar)).ports : []
+  const routed = routedCall(routedPorts, question.request)
+  const backends = (routed?.backends ?? []).filter(({ ClusterSet }) => !ClusterSet).slice(0, MAX_CLUSTERS)
+  const ofBackends = backends.map(async ({ Service: destination }) => {
+    const backend = { ...question, destination, target: '' }
+    const { chain: own } = await gatherChain(client, backend, { sidecar: undefined, trustDomain })
+    // A route takes the place of the backend's router.
+    return 'value' in own ? clustersFrom(own.value, backendEntryNode({ Chain: own.value })) : []
   })
-  const found = 'value' in chain ? routedClusters(chain.value, question) : []
+  const ofChain = 'value' in chain && !routed ? routedClusters(chain.value, question) : []
+  const found = [...ofChain, ...(await Promise.all(ofBackends)).flat()].slice(0, MAX_CLUSTERS)
+  const isImplicit = sidecar !== undefined && !findUpstream(sidecar, question)
+  const parent = { Service: question.destination, Datacenter: datacenter }
+  const mayCallParent = routed && isImplicit ? await allows(client, question, parent) : undefined
   const ways = await Promise.all(
     found.map(async ({ cluster, targets }) => ({
       cluster,
@@ -49,7 +62,7 @@ export async function gatherCall(question: CallQuery, client: TroubleshootClient
   )
   const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
-  return { ...known, clusters: ways, gateways, deadGateways }
+  return { ...known, routedPorts, routed, mayCallParent, clusters: ways, gateways, deadGateways }
 }
 
 interface RoutedCluster {
@@ -65,8 +78,11 @@ export function routedClusters(
   chain: CompiledDiscoveryChain,
   { request }: Pick<CallQuery, 'request'>,
 ): readonly RoutedCluster[] {
+  return clustersFrom(chain, isL7Protocol(chain.Protocol) ? applyChainRouter(chain, request).node : chain.StartNode)
+}
+
+function clustersFrom(chain: CompiledDiscoveryChain, start: string): readonly RoutedCluster[] {
   const nodes = chain.Nodes ?? {}
-  const start = isL7Protocol(chain.Protocol) ? applyChainRouter(chain, request).node : chain.StartNode
   const splits = nodes[start]?.Splits?.flatMap((split) => (split && split.Weight > 0 ? [split] : []))
   const ends = splits?.toSorted((one, other) => other.Weight - one.Weight).map(({ NextNode }) => NextNode) ?? [start]
   return [...new Set(ends)].slice(0, MAX_CLUSTERS).flatMap((end) => {
@@ -138,7 +154,7 @@ async function targetFacts(
 function allows(
   client: TroubleshootClient,
   { source, datacenter }: CallQuery,
-  { Service, Datacenter }: DiscoveryTarget,
+  { Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>,
 ): Promise<Fetched<boolean>> {
   const Check = {
     SourceNS: 'default',

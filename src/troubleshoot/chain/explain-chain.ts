@@ -11,6 +11,7 @@ import type {
   EntryOf,
   RouteDestination,
 } from '#codec'
+import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeMatch } from './describe-match.ts'
 import { type ChainFacts, entryKey } from './gather-chain.ts'
 
@@ -36,7 +37,7 @@ export interface ExplainedChain {
 /** Builds a human-readable explanation of a chain. */
 export function explainChain(facts: ChainFacts): ExplainedChain {
   const { destination: Service, datacenter: Datacenter } = facts.question
-  return { Service, Datacenter, Lines: new Explanation(facts).lines() }
+  return { Service, Datacenter, Lines: [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)] }
 }
 
 class Explanation {

@@ -17,6 +17,7 @@ import { configEntry, discoveryChain, health } from '#endpoints'
 import type { UpstreamQuery } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
+import { gatherRoutes, type RouteFacts } from '../routes/gather-routes.ts'
 import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 
 /** The source and destination services. An empty `source` means any service. */
@@ -42,6 +43,7 @@ export interface ChainFacts extends Omit<FoundChain, 'chain'> {
   readonly chain: CompiledDiscoveryChain
   /** Keyed by entryKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
+  readonly routes: RouteFacts
 }
 
 export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
@@ -109,7 +111,7 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
     const next = resolver?.Kind === 'service-resolver' ? resolver.Redirect?.Service : undefined
     if (next && names.size < MAX_SERVICES) names.add(next)
   }
-  return { question, id, overrides, chain: chain.value, entries }
+  return { question, id, overrides, chain: chain.value, entries, routes: await gatherRoutes(client, question, sidecar) }
 }
 
 async function sidecarOf(client: TroubleshootClient, question: ExplainQuery): Promise<NodeService | undefined> {

@@ -1,0 +1,100 @@
+/**
+ * Explains Gateway API routes in plain language, as lines of a tree. Each line names the route that it comes from.
+ */
+import { formatDuration } from '#base'
+import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
+import type { TableFilters, TableRoute } from '#mesh'
+import type { ExplainedLine } from '../chain/explain-chain.ts'
+import type { PortRoutes, RouteFacts, RouteList } from './gather-routes.ts'
+
+const NS_PER_MS = 1e6
+
+const line = (Depth: number, Text: string, Source = ''): ExplainedLine => ({ Depth, Text, Source })
+
+/** Returns one tree for each routed port and listener. */
+export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly ExplainedLine[] => [
+  ...ports.flatMap(portLines),
+  ...listeners.flatMap(({ listener, hostnames, ...list }) => [
+    line(0, `listener ${listener}${hostnames.length === 0 ? '' : `, for ${hostnames.join(', ')}`}`),
+    ...ruleLines(list),
+  ]),
+]
+
+function portLines(port: PortRoutes): readonly ExplainedLine[] {
+  const { overriddenBy, parent } = port
+  if (overriddenBy !== '') {
+    return [line(0, `${describeCalls(port)} ignore ${routeNames(port)}: a config entry takes precedence`, overriddenBy)]
+  }
+  return [
+    line(0, `${describeCalls(port)} follow routes${parent.ClusterSet ? '' : ' instead'}`),
+    ...ruleLines(port),
+    ...(port.routes.some(({ Match }) => describeRequests(Match) === ALL)
+      ? []
+      : [line(1, 'all other requests: status 404')]),
+  ]
+}
+
+/** Lists the routes of a port, such as `HTTPRoute/shop/api`. */
+export const routeNames = ({ routes }: RouteList): string => [...new Set(routes.map(({ Route }) => Route))].join(', ')
+
+/** Describes the calls that the routes of a port apply to. */
+export function describeCalls({ parent: { CallerNamespace, Port, ClusterSet } }: PortRoutes): string {
+  const from = CallerNamespace === '' ? '' : ` from namespace ${CallerNamespace}`
+  return `calls${from} to port ${Port} of the ${ClusterSet ? 'ServiceImport' : 'Service'}`
+}
+
+function ruleLines({ routes, targets }: RouteList): readonly ExplainedLine[] {
+  return routes.flatMap((route) => {
+    const { Route, Match, Filters, Backends } = route
+    const requests = Route.startsWith('TCPRoute/') ? 'all connections' : describeRequests(Match)
+    const head = line(1, [requests, ...describeFilters(Filters, targets), ...describeLimits(route)].join(', '), Route)
+    if (Filters.Redirect) return [head]
+    if (Backends.length === 0) return [head, line(2, 'fail, because the rule has no backend', Route)]
+    const total = Backends.reduce((sum, { Weight }) => sum + Weight, 0)
+    const backends = Backends.map(({ Upstream, Weight, Filters: own }) => {
+      const target = targets.get(Upstream)
+      const share = Backends.length === 1 ? '' : `${Number(((100 * Weight) / total).toFixed(2))} % of them `
+      const action = target ? `go to ${describeTarget(target)}` : 'fail, because the backend is invalid'
+      return line(2, [`${share}${action}`, ...describeFilters(own, targets)].join(', '), Route)
+    })
+    return [head, ...backends]
+  })
+}
+
+/** Describes a backend, such as `port 80 of shop_api`. */
+export const describeTarget = ({ Service, Port, ClusterSet }: GatewayTarget): string =>
+  `${Port === 0 ? '' : `port ${Port} of `}${Service}${ClusterSet ? ' in all exporting clusters' : ''}`
+
+const ALL = 'all requests'
+
+function describeRequests({ Path, Method, Headers, Query }: GatewayRouteMatch): string {
+  const value = (what: string) => (match: GatewayValueMatch) =>
+    `${what} ${match.Name} ${match.Type === 'regex' ? 'matches' : 'is'} ${match.Value}`
+  const prefix = Path.Value === '/' ? '' : `path ${Path.Value} or below`
+  const conditions = [
+    Method,
+    Path.Type === 'prefix' ? prefix : `path ${Path.Type === 'regex' ? 'matching ' : ''}${Path.Value}`,
+    ...(Headers ?? []).map(value('header')),
+    ...(Query ?? []).map(value('parameter')),
+  ].filter((text) => text !== '')
+  return conditions.length === 0 ? ALL : `requests with ${conditions.join(', ')}`
+}
+
+function describeFilters(filters: TableFilters, targets: RouteList['targets']): readonly string[] {
+  const { Redirect, Rewrite, RequestHeaders, ResponseHeaders, CORS, Mirrors } = filters
+  return [
+    Redirect && `redirected with status ${Redirect.StatusCode || 302}`,
+    Rewrite?.Hostname && `host rewritten to ${Rewrite.Hostname}`,
+    Rewrite?.Path && `${Rewrite.Path.Type === 'full' ? 'path' : 'prefix'} rewritten to ${Rewrite.Path.Value || '/'}`,
+    RequestHeaders && 'request headers changed',
+    ResponseHeaders && 'response headers changed',
+    CORS && 'with a CORS policy',
+    ...Mirrors.map(({ Upstream, Percent }) => `${Percent} % mirrored to ${describeTarget(targets.get(Upstream)!)}`),
+  ].flatMap((text) => text || [])
+}
+
+const describeLimits = ({ RequestTimeoutMs, BackendTimeoutMs, Retry }: TableRoute): readonly string[] => [
+  ...(RequestTimeoutMs > 0 ? [`timeout ${formatDuration(RequestTimeoutMs * NS_PER_MS)}`] : []),
+  ...(BackendTimeoutMs > 0 ? [`backend timeout ${formatDuration(BackendTimeoutMs * NS_PER_MS)}`] : []),
+  ...(Retry ? [`retried up to ${Retry.Attempts || 1} times`] : []),
+]

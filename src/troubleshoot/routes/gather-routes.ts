@@ -1,0 +1,106 @@
+/**
+ * Fetches the Gateway API routes that apply to calls to a service, and compiles them as a proxy does.
+ */
+import { foldCase } from '#base'
+import {
+  ConfigEntryQuery,
+  DCSpecificRequest,
+  type GatewayTarget,
+  type KubernetesRoute,
+  type NodeService,
+  type ServiceParent,
+} from '#codec'
+import { catalog, configEntry } from '#endpoints'
+import { callerNamespaceOf, compileRoutes, OVERRIDING_KINDS, routedPorts, type TableRoute } from '#mesh'
+import type { TroubleshootClient } from '../client.ts'
+import { type CallQuery, valueOr } from '../facts.ts'
+
+/** Routes in match order, and their valid targets by the `Upstream` that refers to them. */
+export interface RouteList {
+  readonly routes: readonly TableRoute[]
+  readonly targets: ReadonlyMap<string, GatewayTarget>
+}
+
+/** The routes on one port of a Service or ServiceImport. */
+export interface PortRoutes extends RouteList {
+  readonly parent: ServiceParent
+  /** Whether this is the main port of a Service. */
+  readonly isMain: boolean
+  /** The config entry that takes precedence, such as `service-router/api`; empty if the routes apply. */
+  readonly overriddenBy: string
+}
+
+/** The routes on one listener of a gateway that have the same hostnames. */
+export interface ListenerRoutes extends RouteList {
+  readonly listener: string
+  readonly hostnames: readonly string[]
+}
+
+/** The routes of a service, and those that it serves if it is a gateway. */
+export interface RouteFacts {
+  readonly ports: readonly PortRoutes[]
+  readonly listeners: readonly ListenerRoutes[]
+}
+
+/**
+ * Returns no routes if the token lacks `mesh:read`, or if the datacenter runs a release without routes.
+ *
+ * @param sidecar - a sidecar of the source. If the question has no source, the routes of all namespaces are returned
+ */
+export async function gatherRoutes(
+  client: TroubleshootClient,
+  { source, destination, datacenter: Datacenter }: Pick<CallQuery, 'source' | 'destination' | 'datacenter'>,
+  sidecar: NodeService | undefined,
+): Promise<RouteFacts> {
+  const args = DCSpecificRequest.of({ Datacenter })
+  const records = valueOr(await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? []), [])
+  const isNamed = (name: string) => foldCase(name) === foldCase(destination)
+  const listeners = listenerRoutes(records, isNamed)
+  const parents = records.flatMap(({ Services }) => Services ?? []).filter(({ Service }) => isNamed(Service))
+  if (parents.length === 0) return { ports: [], listeners }
+  const found =
+    source === ''
+      ? [...new Set(parents.map(({ CallerNamespace }) => CallerNamespace))]
+          .sort()
+          .flatMap((namespace) =>
+            routedPorts(records, destination, namespace).filter(({ parent }) => parent.CallerNamespace === namespace),
+          )
+      : routedPorts(records, destination, sidecar ? callerNamespaceOf(sidecar) : '')
+  const [services, ...entries] = await Promise.all([
+    client.read(catalog.listKubernetesServices, args, ({ Services }) => Services ?? []),
+    ...OVERRIDING_KINDS.map(async (Kind) => {
+      const query = ConfigEntryQuery.of({ Kind, Name: destination, Datacenter })
+      return valueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) && `${Kind}/${destination}`
+    }),
+  ])
+  const ports = found.map(({ parent, routes }) => {
+    const record = valueOr(services, []).find(({ ID }) => ID === parent.Record)
+    const isMain = record?.Ports?.some(({ Port, Default }) => Default && Port === parent.Port) ?? false
+    const overriddenBy = (parent.ClusterSet ? undefined : entries.find(Boolean)) ?? ''
+    return { parent, isMain, overriddenBy, ...routeList(routes) }
+  })
+  return { ports, listeners }
+}
+
+function listenerRoutes(records: readonly KubernetesRoute[], isGateway: (name: string) => boolean): ListenerRoutes[] {
+  const attached = records.flatMap((route) =>
+    (route.Gateways ?? []).filter(({ Gateway }) => isGateway(Gateway)).map(({ Listener }) => ({ Listener, route })),
+  )
+  const groups = Map.groupBy(attached, ({ Listener, route }) => JSON.stringify([Listener, route.Hostnames ?? []]))
+  return [...groups.values()].map((same) => ({
+    listener: same[0]!.Listener,
+    hostnames: same[0]!.route.Hostnames ?? [],
+    ...routeList(same.map(({ route }) => route)),
+  }))
+}
+
+function routeList(records: readonly KubernetesRoute[]): RouteList {
+  const targets = new Map<string, GatewayTarget>()
+  const { routes } = compileRoutes(records, (target) => {
+    if (target.Service === '') return undefined
+    const id = String(targets.size)
+    targets.set(id, target)
+    return { id }
+  })
+  return { routes, targets }
+}

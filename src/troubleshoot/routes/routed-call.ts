@@ -1,0 +1,71 @@
+/**
+ * Finds the rule that a call to a Service's main port matches, and diagnoses that step. Pure.
+ */
+import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
+import { type CallRequest, isFullRegexMatch, routeHeaderValues, type TableRoute } from '#mesh'
+import type { CallQuery } from '../facts.ts'
+import { broken, type Hop, shellWord, warning, works } from '../hop.ts'
+import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
+import type { PortRoutes } from './gather-routes.ts'
+
+/** A call that routes apply to. */
+export interface RoutedCall {
+  readonly port: PortRoutes
+  /** Undefined if no rule matches. */
+  readonly rule: TableRoute | undefined
+  /** The rule's valid backends, the largest weight first. A redirect has none. */
+  readonly backends: readonly GatewayTarget[]
+}
+
+/** Returns undefined unless routes apply to the main port. */
+export function routedCall(ports: readonly PortRoutes[], request: CallRequest): RoutedCall | undefined {
+  const port = ports.find(({ isMain, overriddenBy }) => isMain && overriddenBy === '')
+  if (!port) return undefined
+  const rule = port.routes.find(({ Match }) => matches(Match, request))
+  const backends = (rule && !rule.Filters.Redirect ? rule.Backends : []).toSorted((a, b) => b.Weight - a.Weight)
+  return { port, rule, backends: backends.flatMap(({ Upstream }) => port.targets.get(Upstream) ?? []) }
+}
+
+function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: CallRequest): boolean {
+  const [path = '', ...query] = request.target.split('?')
+  const parameters = query.join('?').split('&')
+  const fits = ({ Type, Value }: GatewayValueMatch, text: string | undefined) =>
+    text !== undefined && (Type === 'regex' ? isFullRegexMatch(Value, text, false) : text === Value)
+  const parameterOf = (name: string) => parameters.find((each) => each.split('=')[0] === name)?.slice(name.length + 1)
+  return (
+    (Method === '' || Method === request.method) &&
+    (Path.Type === 'prefix' ? Path.Value === '/' || `${path}/`.startsWith(`${Path.Value}/`) : fits(Path, path)) &&
+    (Headers ?? []).every((each) => routeHeaderValues(request, each.Name)?.some((value) => fits(each, value))) &&
+    (Query ?? []).every((each) => fits(each, parameterOf(each.Name)))
+  )
+}
+
+/** Returns a hop for each routed port. Only that of `routed` can be broken. */
+export function routeHops(
+  { source, destination, request }: CallQuery,
+  ports: readonly PortRoutes[],
+  routed: RoutedCall | undefined,
+): readonly Hop[] {
+  const remedy = { Command: `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}` }
+  return ports.map((port) => {
+    const [calls, names] = [describeCalls(port), routeNames(port)]
+    if (port.overriddenBy !== '') {
+      return warning('chain', `${calls} ignore ${names}: ${port.overriddenBy} takes precedence`, remedy)
+    }
+    if (port !== routed?.port) return works('chain', `${calls} follow ${names}, which is not checked here`, remedy)
+    const { rule, backends } = routed
+    const call = `${request.method} ${request.target}`
+    if (!rule) return broken('chain', `no rule of ${names} matches ${call}, so the sidecar responds with 404`, remedy)
+    const which = `rule ${rule.Rule + 1} of ${rule.Route}`
+    if (rule.Filters.Redirect) return works('chain', `${which} responds to ${call} with a redirect`, remedy)
+    if (backends.length === 0 || backends.length < rule.Backends.length) {
+      const [kind = '', namespace = '', name = ''] = rule.Route.split('/').map(shellWord)
+      const Command = `kubectl describe ${kind.toLowerCase()} -n ${namespace} ${name}`
+      const problem = rule.Backends.length === 0 ? 'no backend' : 'an invalid backend'
+      return broken('chain', `${call} matches ${which}, which has ${problem}`, { Command })
+    }
+    const hint = backends.some(({ ClusterSet }) => ClusterSet) ? { Hint: 'a ServiceImport is not checked here' } : {}
+    const text = `${which} sends ${call} to ${backends.map(describeTarget).join(', ')}`
+    return works('chain', text, { ...remedy, ...hint })
+  })
+}
