@@ -317,6 +317,7 @@ class Leader {
       try {
         await pods.reconcile(this.#tasks.servers.as('local'))
       } finally {
+        this.#gateways.setServiceRecords(pods.recordsOf)
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     })

@@ -23,6 +23,7 @@ import type { WantedGateway } from './gateway-workloads.ts'
 import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
+import type { RecordLookup } from './service-parents.ts'
 import { isInvited } from './settings.ts'
 import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
@@ -66,6 +67,11 @@ export class GatewayTasks {
       await records.read(client)
       await records.write(client, { gateways: [], routes: [] })
     })
+  }
+
+  /** Provides the records of the cluster's Services, for the routes that have a Service as their parent. */
+  setServiceRecords(recordsOf: RecordLookup): void {
+    this.#apiGateways?.setServiceRecords(recordsOf)
   }
 
   /**
