@@ -20,10 +20,14 @@ async function linesFor(objects: Readonly<Record<string, readonly object[]>>): P
 }
 
 test('missing CRDs are reported in one line, as a warning only if no gateway can work without them', async () => {
-  assert.match((await linesFor({})).join('\n'), /^warning Gateway API: no CRD is installed for Gateway, .*$/)
-  assert.deepEqual(await linesFor({ gateways: [], httproutes: [], tcproutes: [], backendtlspolicies: [] }), [
-    'ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute',
-  ])
+  assert.match(
+    (await linesFor({})).join('\n'),
+    /^warning Gateway API: no CRD is installed for GatewayClass, Gateway, .*$/,
+  )
+  assert.deepEqual(
+    await linesFor({ gatewayclasses: [], gateways: [], httproutes: [], tcproutes: [], backendtlspolicies: [] }),
+    ['ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute'],
+  )
 })
 
 test("the faults of every kind are reported once, without those of other controllers' objects", async () => {
@@ -36,7 +40,8 @@ test("the faults of every kind are reported once, without those of other control
     { name: 'c', ...entry('Conflicted', false) },
   ]
   const lines = await linesFor({
-    gateways: [{ metadata, spec: { gatewayClassName: 'consul' }, status: { addresses: [{ value: '10.0.0.1' }] } }],
+    gatewayclasses: [{ metadata: { name: 'second' }, spec: { controllerName: CONTROLLER_NAME } }],
+    gateways: [{ metadata, spec: { gatewayClassName: 'second' }, status: { addresses: [{ value: '10.0.0.1' }] } }],
     listenersets: ['a', 'other'].map((name) => ({ metadata, spec: { parentRef: { name } }, status: { listeners } })),
     httproutes: [{ metadata, status: { parents: [entry('PartiallyInvalid', true), entry('PartiallyInvalid', true)] } }],
     grpcroutes: [{ metadata, status: { parents: [entry('Accepted', false, 'example.com/other')] } }],

@@ -17,6 +17,7 @@ interface Conditioned {
 /** The fields of all kinds that the checks read. */
 interface ApiObject extends KubeObject {
   readonly spec?: {
+    readonly controllerName?: string
     readonly gatewayClassName?: string
     readonly parentRef?: { readonly name: string; readonly namespace?: string }
   }
@@ -32,12 +33,16 @@ interface ApiObject extends KubeObject {
 const REQUIRED_KINDS = ['Gateway', 'HTTPRoute']
 /** The kinds whose status has a list of entries by controller. */
 const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy']
-const KINDS = ['Gateway', 'ListenerSet', ...ATTACHING_KINDS]
+const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS]
 /** Conditions that report something when they are true. */
 const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
 const WARNING_TYPES = [FIELDS_SUPPORTED, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
+const IRREGULAR_PLURALS: Readonly<Record<string, string>> = {
+  GatewayClass: 'gatewayclasses',
+  BackendTLSPolicy: 'backendtlspolicies',
+}
 
-const pluralOf = (kind: string): string => `${kind.toLowerCase().replace(/cy$/, 'cie')}s`
+const pluralOf = (kind: string): string => IRREGULAR_PLURALS[kind] ?? `${kind.toLowerCase()}s`
 const nameOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
 
 /** Checks the status of all Gateway API objects that belong to this Helm release. */
@@ -53,7 +58,11 @@ export async function apiGatewayFindings(
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
-  const gateways = (objects.get('Gateway') ?? []).filter(({ spec }) => spec?.gatewayClassName === apiGateways.className)
+  const classes = (objects.get('GatewayClass') ?? []).filter(({ spec }) => spec?.controllerName === CONTROLLER_NAME)
+  const classNames = [apiGateways.className, ...classes.map(({ metadata }) => metadata.name)]
+  const gateways = (objects.get('Gateway') ?? []).filter(({ spec }) =>
+    classNames.includes(spec?.gatewayClassName ?? ''),
+  )
   const names = new Set(gateways.map(nameOf))
   const listenerSets = (objects.get('ListenerSet') ?? []).filter(({ metadata, spec }) =>
     names.has(`${spec?.parentRef?.namespace ?? metadata.namespace}/${spec?.parentRef?.name}`),
@@ -61,6 +70,7 @@ export async function apiGatewayFindings(
   return [
     ...missingFindings(KINDS.filter((kind) => objects.get(kind) === undefined)),
     ...unreadable,
+    ...classes.flatMap(({ metadata, status }) => findingsOf(`GatewayClass ${metadata.name}`, status?.conditions)),
     ...gateways.flatMap(gatewayFindings),
     ...listenerSets.flatMap((each) => listenerFindings('ListenerSet', each)),
     ...ATTACHING_KINDS.flatMap((kind) => (objects.get(kind) ?? []).flatMap((each) => attachmentFindings(kind, each))),
