@@ -15,20 +15,13 @@ import type { EntryDatacenters } from './config-entries.ts'
 import { GatewayApiEntries } from './gateway-api-entries.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecords } from './gateway-api-records.ts'
-import { GatewayApiRoutes, type SharedObjects } from './gateway-api-routes.ts'
+import { GatewayApiRoutes } from './gateway-api-routes.ts'
 import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
 import type { RecordLookup } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** How long the controller trusts what it has read from the servers. */
 const RESYNC_MS = 25_000
-
-interface Gateways {
-  readonly wanted: readonly WantedGateway[]
-  plan(shared: SharedObjects): GatewayApiPlan | Promise<GatewayApiPlan>
-  run(ownEntries: ReadonlySet<string>, published: ReadonlySet<string>): Promise<void>
-  updateStatus(): Promise<void>
-}
 
 interface Plan extends RoutesPlan {
   readonly gateways: GatewayApiPlan['records']
@@ -39,7 +32,7 @@ export class ApiGateways {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
   readonly #informers: GatewayApiInformers
-  readonly #gateways: Gateways
+  readonly #gateways: GatewayWorkloads
   readonly #routes: GatewayApiRoutes
   readonly #entries: GatewayApiEntries
   readonly #records = new GatewayApiRecords()

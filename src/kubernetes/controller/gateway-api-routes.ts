@@ -3,12 +3,13 @@
  */
 import type { HttpClient } from '#client'
 import type { Informer, InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject } from '../api/kube-api.ts'
 import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../gateway-api/backend-tls.ts'
 import { BACKEND_IMPORTS, type BackendService, trimBackendService } from '../gateway-api/backends.ts'
+import { CA_KEY, CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../gateway-api/objects.ts'
 import { ROUTE_VERSIONS, type Route, routeResource } from '../gateway-api/route-objects.ts'
 import type { RouteParent } from '../gateway-api/route-parents.ts'
@@ -23,13 +24,12 @@ import { ReferencedObjects } from './referenced-objects.ts'
 import { type RecordLookup, ServiceParents } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
-const CONFIG_MAPS: Resource = { group: '', version: 'v1', plural: 'configmaps', kind: 'ConfigMap', namespaced: true }
 const NO_LABELS = {}
 /** The object has been deleted or changed. Either way, its informer triggers another plan. */
 const OUTDATED: readonly unknown[] = [404, 409]
 
 /** The inputs that the plans of Gateways and routes have in common. */
-export type SharedObjects = Pick<RouteObjects, 'grants' | 'labelsOf' | 'foreignEntries'>
+type SharedObjects = Pick<RouteObjects, 'grants' | 'labelsOf' | 'foreignEntries'>
 
 export class GatewayApiRoutes {
   readonly #settings: ControllerSettings
@@ -64,7 +64,7 @@ export class GatewayApiRoutes {
     this.#services = informers.watch({ resource: SERVICES, trim: trimBackendService })
     const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
     this.#configMaps = new ReferencedObjects(
-      { resource: CONFIG_MAPS, keys: ['ca.crt'], namespace, onChange },
+      { resource: CONFIG_MAPS, keys: [CA_KEY], namespace, onChange },
       dependencies,
     )
   }

@@ -3,11 +3,11 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import { X509Certificate } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import type { DataLookup, DataObject } from '../controller/referenced-objects.ts'
+import type { DataLookup } from '../controller/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
+import { caBundleOf, isReferenceProblem } from './certificates.ts'
 import {
   acceptedCondition,
   byAge,
@@ -190,19 +190,6 @@ function certificatesOf(
   const invalid = (message: string) => condition('ResolvedRefs', false, 'InvalidCACertificateRef', message)
   const configMap = configMapOf(namespace, name)
   if (typeof configMap === 'string') return invalid(configMap)
-  return bundleOf(configMap) || invalid(`ConfigMap "${namespace}/${name}" has no valid PEM certificate in ca.crt`)
-}
-
-const bundles = new WeakMap<DataObject, string>()
-
-function bundleOf(configMap: DataObject): string {
-  let bundle = bundles.get(configMap)
-  try {
-    const blocks = configMap.data?.['ca.crt']?.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
-    bundle ??= (blocks ?? []).map((block) => new X509Certificate(block).toString()).join('')
-  } catch {
-    bundle = ''
-  }
-  bundles.set(configMap, bundle)
-  return bundle
+  const bundle = caBundleOf(configMap)
+  return isReferenceProblem(bundle) ? invalid(bundle.message) : bundle.pem
 }
