@@ -3,7 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NodeService, ServiceConfigResponse } from '#codec'
+import { routeTargetResolver } from '#mesh'
 import type { Naming } from '../definitions/naming.ts'
+import { TestCluster, testPod, testService } from '../registration/testing/cluster-fixture.ts'
 import { backendResolver } from './backends.ts'
 import type { ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
@@ -67,4 +70,18 @@ test("a tenant's Gateway cannot take the identity of a service in the default na
   }
   assert.match(problemOf('shop', 'qualified') ?? '', /create it in the release's namespace "mesh"/)
   assert.deepEqual([problemOf('shop', 'switch'), problemOf('mesh', 'qualified')], [undefined, undefined])
+})
+
+test("with flat names, a backend's port leads to its targetPort and not to the pod's first port", () => {
+  const service = testService('shop/web', [{ port: 80, targetPort: 'public' }])
+  const pod = testPod('shop/web-1', { isFlat: true, ports: { admin: 9000, public: 8080 } })
+  const cluster = new TestCluster().put(service, pod)
+  const [sidecar] = cluster.sidecars('shop/web-1')
+  const route = { metadata: { name: 'route', namespace: 'shop' }, spec: {} }
+  const { target } = backendResolver({ grants: [], services: [service] })('HTTPRoute', route, { name: 'web', port: 80 })
+  const proxy = NodeService.of({ Kind: 'api-gateway', Service: 'edge' })
+  const context = { datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of(), proxy }
+  const kubernetesServices = { ofService: () => cluster.published.get('shop/web') ?? [] }
+  const query = routeTargetResolver(context, { kubernetesServices }, () => undefined)(target, 'HTTPRoute')
+  assert.equal(sidecar?.proxy.LocalServicePorts?.find(({ Name }) => Name === query?.port)?.Port, 8080)
 })
