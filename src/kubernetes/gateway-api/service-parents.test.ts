@@ -1,0 +1,114 @@
+/**
+ * Tests attaching routes to Services and ServiceImports: ports, namespaces, precedence and refusals.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { KubernetesService } from '#codec'
+import type { BackendPort, BackendService } from './backends.ts'
+import type { ParentReference, Route } from './route-objects.ts'
+import { planRoutes, type RoutePlan } from './route-plan.ts'
+import { type ServiceParentObjects, serviceAttacher } from './service-parents.ts'
+
+const PORTS: readonly BackendPort[] = [
+  { name: 'web', port: 80, appProtocol: 'http' },
+  { name: 'rpc', port: 7070, appProtocol: 'kubernetes.io/h2c' },
+  { name: 'plain', port: 443 },
+  { name: 'db', port: 5432, appProtocol: 'postgresql' },
+  { name: 'dns', port: 53, protocol: 'UDP' },
+]
+const service = (name: string, spec: BackendService['spec'] = {}, namespace = 'shop'): BackendService => ({
+  metadata: { name, namespace },
+  spec: { ports: PORTS, ...spec },
+})
+const SERVICES = [
+  service('api'),
+  service('outside'),
+  service('peers', { clusterIP: 'None' }),
+  service('single', { ports: [{ port: 8080 }] }),
+  service('unlabelled', { ports: [{ port: 80 }, { port: 443 }] }),
+  service('vault', {}, 'bank'),
+]
+const parent = (more: Partial<ParentReference> = {}) => ({ group: '', kind: 'Service', name: 'api', ...more })
+const IMPORT = { group: 'multicluster.x-k8s.io', kind: 'ServiceImport' }
+const route = (parentRefs: readonly ParentReference[], namespace = 'shop'): Route => ({
+  metadata: { name: 'route', namespace },
+  spec: { parentRefs, rules: [{ backendRefs: [{ name: 'vault', namespace: 'bank', port: 80 }] }] },
+})
+
+function planned(routes: ServiceParentObjects['routes'], more: Partial<ServiceParentObjects> = {}) {
+  const objects: ServiceParentObjects = {
+    ...{ routes, services: SERVICES, overridingKindOf: () => undefined },
+    recordsOf: (ID) => [
+      KubernetesService.of({ ID, Service: ID.replace('/', '_'), ClusterIPs: ID === 'shop/outside' ? [] : ['10.0.0.1'] }),
+    ],
+    ...more,
+  }
+  const rest = { datacenter: 'dc1', grants: [], labelsOf: () => ({}), attachToService: serviceAttacher(objects) }
+  return planRoutes([], { ...objects, ...rest }).routes
+}
+const planOf = (one: Route, more?: Partial<ServiceParentObjects>) => planned({ HTTPRoute: [one] }, more)[0]!
+const accepted = ({ parents }: RoutePlan) => {
+  const { status, reason, message } = parents[0]!.conditions[0]!
+  return `${status} ${reason}: ${message}`
+}
+const portsOf = ({ record }: RoutePlan) => record?.Services?.map(({ Port }) => Port)
+
+test('a port without appProtocol is routed only if the route can mean no other port', () => {
+  const whole = planOf(route([parent()]))
+  assert.deepEqual(portsOf(whole), [80, 7070])
+  assert.equal(accepted(whole), 'True Accepted: the route applies to calls to ports 80, 7070')
+  assert.deepEqual(portsOf(planOf(route([parent({ port: 443 })]))), [443])
+  assert.deepEqual(portsOf(planOf(route([parent({ sectionName: 'plain' })]))), [443])
+  assert.deepEqual(portsOf(planOf(route([parent({ name: 'single' })]))), [8080])
+})
+
+test('a parent that cannot have the route says why, and gets no record', () => {
+  const cases: [Partial<ParentReference>, RegExp][] = [
+    [{ name: 'missing' }, /^False NoMatchingParent: Service "shop\/missing" does not exist/],
+    [{ name: 'outside' }, /^False NoMatchingParent: .* is not in the mesh/],
+    [{ name: 'peers' }, /^False UnsupportedValue: .* is headless/],
+    [{ name: 'unlabelled' }, /^False UnsupportedProtocol: .* name the port in the parentRef/],
+    [{ port: 5432 }, /^False UnsupportedProtocol: .* "postgresql"/],
+    [{ port: 53 }, /^False NoMatchingParent: .* no TCP port 53$/],
+    [{ port: 80, sectionName: 'rpc' }, /^False NoMatchingParent: .* no TCP port 80 named "rpc"$/],
+    [IMPORT, /^False UnsupportedValue: .*multiClusterServices/],
+  ]
+  for (const [reference, message] of cases) {
+    const plan = planOf(route([parent(reference)]))
+    assert.match(accepted(plan), message)
+    assert.equal(plan.record, undefined)
+  }
+  assert.deepEqual(planOf(route([parent({ group: 'networking.istio.io' })])).parents, [])
+})
+
+test('a ServiceImport is a parent under the qualified name of its service', () => {
+  const { record } = planOf(route([parent({ ...IMPORT, port: 80 })]), { imports: [service('api')] })
+  const expected = { Service: 'shop_api', Record: '', ClusterSet: true, Port: 80, CallerNamespace: '' }
+  assert.deepEqual(record?.Services, [expected])
+})
+
+test('only a route that affects nothing but its own namespace needs no ReferenceGrant', () => {
+  const backendOf = ({ record }: RoutePlan) => record?.Rules?.[0]?.Backends?.[0]?.Target.Service
+  const foreign = parent({ name: 'vault', namespace: 'bank', port: 80 })
+  const consumer = planOf(route([foreign]))
+  assert.deepEqual([consumer.record?.Services?.[0]?.CallerNamespace, backendOf(consumer)], ['shop', 'vault'])
+  assert.equal(backendOf(planOf(route([parent()]))), '')
+  assert.equal(backendOf(planOf(route([foreign, parent()]))), '')
+})
+
+test('a route that loses to a config entry or a GRPCRoute says so, and stays published', () => {
+  const overridden = planOf(route([parent()]), { overridingKindOf: () => 'service-splitter' })
+  assert.match(accepted(overridden), /^False Conflicted: the service-splitter "shop_api" takes precedence/)
+  assert.deepEqual(portsOf(overridden), [80, 7070])
+  const rpc = parent({ port: 7070, namespace: 'shop' })
+  const HTTPRoute = [route([rpc]), route([parent()]), route([rpc], 'bank')]
+  const plans = planned({ HTTPRoute, GRPCRoute: [route([rpc])] })
+  assert.deepEqual(
+    HTTPRoute.map((each) => accepted(plans.find((plan) => plan.route === each)!)),
+    [
+      'False Conflicted: GRPCRoute "route" has the same parent and port, and takes precedence',
+      'True Accepted: the route applies to calls to port 80',
+      'True Accepted: the route applies to calls from namespace "bank" to port 7070',
+    ],
+  )
+})

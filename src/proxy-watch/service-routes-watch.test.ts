@@ -1,0 +1,139 @@
+/**
+ * Tests which upstreams of a sidecar follow the routes of Services, and what a change of routes leaves untouched.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import {
+  ConnectProxyConfig,
+  GatewayBackend,
+  GatewayRule,
+  GatewayTarget,
+  KubernetesRoute,
+  KubernetesService,
+  KubernetesServicePort,
+  Node,
+  NodeService,
+  ServiceParent,
+  Upstream,
+} from '#codec'
+import { entryFromValue, POD_NAMESPACE_META, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import { StoredRoots } from '#state'
+import { eventually } from '../../test/support/eventually.ts'
+import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
+
+const PORTS = [
+  KubernetesServicePort.of({ Port: 80, Protocol: 'http', Default: true }),
+  KubernetesServicePort.of({ Port: 81, Name: 'alt' }),
+]
+const record = (Service: string, address: string, more: Partial<KubernetesService> = {}) =>
+  KubernetesService.of({ ID: Service, Service, ClusterIPs: [address], Ports: PORTS, AppliesToVirtualIPs: true, ...more })
+
+const sidecar = (service: string, namespace: string, proxy: Partial<ConnectProxyConfig> = {}) =>
+  NodeService.of({
+    ...{ Kind: 'connect-proxy', ID: `${service}-${namespace}`, Service: `${service}-proxy`, Port: 20_000 },
+    Meta: { [POD_NAMESPACE_META]: namespace },
+    Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, Mode: 'transparent', ...proxy }),
+  })
+
+function route(ID: string, parent: Partial<ServiceParent> = {}): KubernetesRoute {
+  const Backends = [GatewayBackend.of({ Weight: 1, Target: GatewayTarget.of({ Service: 'v2' }) })]
+  const Services = [ServiceParent.of({ Service: 'api', Record: 'api', Port: 80, ...parent })]
+  return KubernetesRoute.of({ ID, Kind: ID.split('/')[0]!, Services, Rules: [GatewayRule.of({ Backends })] })
+}
+
+const routeOf = ({ Routing }: ResolvedUpstream) => Routing?.Table.Routes.map(({ Route }) => Route).join()
+
+/** The routes of each routed destination of the transparent proxy. */
+const routed = ({ Transparent }: SidecarConfig) =>
+  Object.fromEntries(
+    Transparent.Upstreams.filter(({ Upstream }) => Upstream.Routing).flatMap(({ Upstream, Addresses, AddressPorts }) =>
+      [...Addresses, ...AddressPorts.map(({ Address, Port }) => `${Address}:${Port}`)]
+        .map((destination) => [destination.replace(/^240[\d.]+/, 'virtual'), routeOf(Upstream)]),
+    ),
+  )
+
+async function world(t: TestContext) {
+  const all = await federation(['dc1'])
+  const dc1 = all.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1, undefined, true)
+  t.after(() => {
+    proxies.close()
+    return all.close()
+  })
+  const write = async (change: Parameters<typeof dc1.state.write>[0]) => {
+    await dc1.state.write(change)
+    while (await assignVirtualIps(dc1.state)) {}
+  }
+  const configOf = async (id: string) => (await proxies.get({ id }, watchOptions('', ''))).proxyConfig as SidecarConfig
+  const expect = (id: string, expected: object) =>
+    eventually(`${id} has the routes ${JSON.stringify(expected)}`, async () => {
+      assert.deepEqual(routed(await configOf(id)), expected)
+      return true
+    })
+  await write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'c' }))
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+    for (const each of [sidecar('web', 'shop'), sidecar('web', 'bank'), sidecar('api', 'shop')]) tx.putService(NODE, each)
+    tx.putKubernetesService(record('api', '10.96.0.1'))
+  })
+  return { write, configOf, expect }
+}
+
+const onMainPort = (id: string) => ({ '10.96.0.1:80': id, virtual: id })
+
+test("a route applies to its port only, under the upstream's existing ID, until a splitter takes precedence", async (t) => {
+  const { write, configOf, expect } = await world(t)
+  const idsOf = ({ Transparent }: SidecarConfig) => Transparent.Upstreams.map(({ Upstream }) => Upstream.ID)
+  const before = await configOf('web-shop')
+  await write((tx) => tx.putKubernetesRoute(route('HTTPRoute/shop/a')))
+  await expect('web-shop', onMainPort('HTTPRoute/shop/a'))
+  const after = await configOf('web-shop')
+  assert.deepEqual(idsOf(after), idsOf(before))
+  assert.ok(after.Clusters.some(({ Name }) => Name.startsWith('v2.')))
+  const splitter = entryFromValue({ Kind: 'service-splitter', Name: 'api', Splits: [{ Weight: 100 }] })
+  await write((tx) => tx.putConfigEntry(splitter))
+  await expect('web-shop', {})
+})
+
+test("consumer routes replace producer routes in their own namespace, and GRPCRoutes replace HTTPRoutes", async (t) => {
+  const { write, expect } = await world(t)
+  await write((tx) => {
+    for (const id of ['HTTPRoute/shop/a', 'GRPCRoute/shop/b']) tx.putKubernetesRoute(route(id))
+    tx.putKubernetesRoute(route('HTTPRoute/bank/c', { CallerNamespace: 'bank' }))
+  })
+  await expect('web-shop', onMainPort('GRPCRoute/shop/b'))
+  await expect('web-bank', onMainPort('HTTPRoute/bank/c'))
+})
+
+test('the route of a flat Service does not capture other addresses of its mesh service', async (t) => {
+  const { write, configOf, expect } = await world(t)
+  const flat = { AppliesToVirtualIPs: false, AnyPort: true, Ports: [{ ...PORTS[0]!, Protocol: '' }] }
+  await write((tx) => {
+    tx.putKubernetesService(record('api', '10.96.0.1', flat))
+    tx.putKubernetesService(record('api', '10.96.0.2', { ...flat, ID: 'other' }))
+    tx.putKubernetesRoute(route('HTTPRoute/other/a', { Record: 'other' }))
+  })
+  await expect('web-shop', { '10.96.0.2:80': 'HTTPRoute/other/a' })
+  const plain = (await configOf('web-shop')).Transparent.Upstreams.find(({ Upstream }) => Upstream.ID === 'api')
+  assert.deepEqual(plain?.Addresses.slice(0, 2), ['10.96.0.1', '10.96.0.2'])
+})
+
+test('an explicit upstream follows routes, and the routes of other services do not rebuild its sidecar', async (t) => {
+  const { write, configOf } = await world(t)
+  const Upstreams = [
+    Upstream.of({ DestinationName: 'api', LocalBindPort: 1 }),
+    Upstream.of({ DestinationName: 'api', DestinationPort: 'alt', LocalBindPort: 2 }),
+  ]
+  await write((tx) => {
+    tx.putService(NODE, sidecar('machine', '', { Mode: 'direct', Upstreams }))
+    tx.putKubernetesRoute(route('HTTPRoute/shop/a', { Port: 81 }))
+  })
+  const config = await configOf('machine-')
+  assert.deepEqual(config.Upstreams.map(routeOf), [undefined, 'HTTPRoute/shop/a'])
+  // The built-in sidecar gets no routes: it must keep the port's protocol, and report the key.
+  const { Protocol, Config } = config.Upstreams[1]!
+  assert.deepEqual([Protocol, Config['gateway_api_routes']], ['tcp', ['HTTPRoute/shop/a']])
+  await write((tx) => tx.putKubernetesRoute(route('HTTPRoute/shop/b', { Service: 'db', Record: 'db' })))
+  assert.equal(await configOf('machine-'), config)
+})
