@@ -27,7 +27,14 @@ const PORTS = [
   KubernetesServicePort.of({ Port: 81, Name: 'alt' }),
 ]
 const record = (Service: string, address: string, more: Partial<KubernetesService> = {}) =>
-  KubernetesService.of({ ID: Service, Service, ClusterIPs: [address], Ports: PORTS, AppliesToVirtualIPs: true, ...more })
+  KubernetesService.of({
+    ID: Service,
+    Service,
+    ClusterIPs: [address],
+    Ports: PORTS,
+    AppliesToVirtualIPs: true,
+    ...more,
+  })
 
 const sidecar = (service: string, namespace: string, proxy: Partial<ConnectProxyConfig> = {}) =>
   NodeService.of({
@@ -48,8 +55,10 @@ const routeOf = ({ Routing }: ResolvedUpstream) => Routing?.Table.Routes.map(({ 
 const routed = ({ Transparent }: SidecarConfig) =>
   Object.fromEntries(
     Transparent.Upstreams.filter(({ Upstream }) => Upstream.Routing).flatMap(({ Upstream, Addresses, AddressPorts }) =>
-      [...Addresses, ...AddressPorts.map(({ Address, Port }) => `${Address}:${Port}`)]
-        .map((destination) => [destination.replace(/^240[\d.]+/, 'virtual'), routeOf(Upstream)]),
+      [...Addresses, ...AddressPorts.map(({ Address, Port }) => `${Address}:${Port}`)].map((destination) => [
+        destination.replace(/^240[\d.]+/, 'virtual'),
+        routeOf(Upstream),
+      ]),
     ),
   )
 
@@ -74,7 +83,8 @@ async function world(t: TestContext) {
   await write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: 'c' }))
     tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
-    for (const each of [sidecar('web', 'shop'), sidecar('web', 'bank'), sidecar('api', 'shop')]) tx.putService(NODE, each)
+    for (const each of [sidecar('web', 'shop'), sidecar('web', 'bank'), sidecar('api', 'shop')])
+      tx.putService(NODE, each)
     tx.putKubernetesService(record('api', '10.96.0.1'))
   })
   return { write, configOf, expect }
@@ -96,7 +106,7 @@ test("a route applies to its port only, under the upstream's existing ID, until 
   await expect('web-shop', {})
 })
 
-test("consumer routes replace producer routes in their own namespace, and GRPCRoutes replace HTTPRoutes", async (t) => {
+test('consumer routes replace producer routes in their own namespace, and GRPCRoutes replace HTTPRoutes', async (t) => {
   const { write, expect } = await world(t)
   await write((tx) => {
     for (const id of ['HTTPRoute/shop/a', 'GRPCRoute/shop/b']) tx.putKubernetesRoute(route(id))

@@ -254,6 +254,8 @@ test('a Gateway and an HTTPRoute expose a service', async (t) => {
     const answered = (text: string) => text === 'hello from dc2\n'
     await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), answered)
   })
+  write('api-shift.yaml', /^ {2}name: api-shift$/m)
+  clusters.sh('kubectl apply --context dc1 --dry-run=server --filename api-shift.yaml')
   await assertFrontendCallsApi()
   clusters.sh('kubectl delete --context dc2 --filename api.yaml --grace-period 1')
   clusters.sh('kubectl delete --context dc1 --filename frontend.yaml --grace-period 1')

@@ -39,7 +39,11 @@ function planned(routes: ServiceParentObjects['routes'], more: Partial<ServicePa
   const objects: ServiceParentObjects = {
     ...{ routes, services: SERVICES, overridingKindOf: () => undefined },
     recordsOf: (ID) => [
-      KubernetesService.of({ ID, Service: ID.replace('/', '_'), ClusterIPs: ID === 'shop/outside' ? [] : ['10.0.0.1'] }),
+      KubernetesService.of({
+        ID,
+        Service: ID.replace('/', '_'),
+        ClusterIPs: ID === 'shop/outside' ? [] : ['10.0.0.1'],
+      }),
     ],
     ...more,
   }

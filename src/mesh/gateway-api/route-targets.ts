@@ -110,6 +110,8 @@ export function withRouteTable(
   const ids = new Set(Table.Routes.flatMap(tableTargets).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
+    // The built-in sidecar does not receive `Routing`. In every release, it reports this unknown key as unsupported.
+    Config: { ...upstream.Config, gateway_api_routes: [...new Set(Table.Routes.map(({ Route }) => Route))] },
     Routing: { Table, Upstreams: [...ids].flatMap((id) => built.get(id) ?? []) },
   }
 }

@@ -1,0 +1,53 @@
+/**
+ * Tests how `hanse config explain` and `hanse troubleshoot call` show Gateway API routes, against a real server.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { testServers } from '../../../test/support/servers.ts'
+import { terminalOf } from './testing/mesh-fixture.ts'
+
+const to = (Service: string, Weight = 1, ClusterSet = false) => ({ Target: { Service, Port: 80, ClusterSet }, Weight })
+const at = (Value: string, Backends: readonly object[]) => ({
+  Matches: [{ Path: { Type: 'prefix', Value } }],
+  Backends,
+})
+
+const ROUTE = {
+  ...{ ID: 'HTTPRoute/shop/a', Kind: 'HTTPRoute', Namespace: 'shop', Name: 'a' },
+  Services: [{ Service: 'api', Record: 'shop/api', Port: 80 }],
+  Gateways: [{ Gateway: 'edge', Listener: 'http' }],
+  Rules: [at('/v2', [to('v2', 9), to('v3', 1, true)]), at('/invalid', [to('')])],
+}
+const RULES = `├─ requests with path /invalid or below  [HTTPRoute/shop/a]
+│  └─ fail, because the backend is invalid  [HTTPRoute/shop/a]
+├─ requests with path /v2 or below  [HTTPRoute/shop/a]
+│  ├─ 90 % of them go to port 80 of v2  [HTTPRoute/shop/a]
+│  └─ 10 % of them go to port 80 of v3 in all exporting clusters  [HTTPRoute/shop/a]
+└─ all other requests: status 404
+`
+
+test('config explain lists the rules of routes, and troubleshoot follows the one that matches', async (context) => {
+  const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const run = async (line: string) => (await terminalOf(server)(line)).both
+  const put = (path: string, body: object) => server.client.expect('PUT', path, { body })
+  const Ports = [{ Port: 80, Protocol: 'http', Default: true }]
+  const record = { ID: 'shop/api', Namespace: 'shop', Name: 'api', Service: 'api', ClusterIPs: ['10.96.0.1'], Ports }
+  await put('/v1/internal/kubernetes-services', { Put: [record] })
+  await put('/v1/internal/gateway-api', { PutRoutes: [ROUTE] })
+
+  const explained = await run('config explain api')
+  assert.equal(explained.split('calls to port 80 of the Service follow routes instead\n')[1], RULES, explained)
+  assert.match(await run('config explain edge'), /^listener http\n├─ requests with path \/invalid/m)
+
+  const call = (path: string) => run(`troubleshoot call web api -path ${path}`)
+  const matched = await call('/v2/list')
+  assert.match(matched, /rule 1 of HTTPRoute\/shop\/a sends GET \/v2\/list to port 80 of v2, port 80 of v3/)
+  assert.match(matched, /v2 is not registered in dc1/)
+  assert.match(await call('/v22'), /no rule of HTTPRoute\/shop\/a matches GET \/v22/)
+  assert.match(await call('/invalid'), /matches rule 2 of HTTPRoute\/shop\/a, which has an invalid backend/)
+
+  await put('/v1/config', { Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
+  await put('/v1/config', { Kind: 'service-router', Name: 'api' })
+  assert.match(await run('config explain api'), /ignore HTTPRoute\/shop\/a: .* precedence {2}\[service-router\/api\]/)
+  assert.match(await call('/v22'), /ignore HTTPRoute\/shop\/a: service-router\/api takes precedence/)
+})
