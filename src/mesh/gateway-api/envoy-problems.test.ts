@@ -26,6 +26,10 @@ test('a rule that Envoy would reject is refused', () => {
     [{ Filters: { Redirect: { Hostname: 'a\n' } } }, /Redirect\.Hostname is not a valid host/],
     [{ ...prefixRewrite, Matches: [{ Path: { Type: 'exact', Value: '/' } }] }, /must be a path prefix/],
     [{ Filters: { CORS: { AllowHeaders: ['a\n'] } } }, /AllowHeaders\[0\]/],
+    [
+      { ...setting('a', 'b'.repeat(16_000)), Matches: Array(64).fill({}), Backends: Array(17).fill({}) },
+      /when repeated/,
+    ],
     [{ Retry: { Codes: [-1] } }, /Retry\.Codes\[0\]/],
     [withTls({ CACertificates: 'text' }), /TLS\.CACertificates is not a list/],
     [withTls({ CACertificates: ca.certPem + ca.keyPem }), /TLS\.CACertificates is not a list/],

@@ -44,6 +44,8 @@ const MAX_ADDED_HEADERS = 256
 const MAX_TEXT_BYTES = 1024
 /** Envoy's longest backoff is twenty times the configured one, and must be a valid duration too. */
 const MAX_BACKOFF_MS = MAX_DURATION_MS / 100
+/** Bounds the Envoy configuration of one route, which repeats a rule's filters many times. */
+const MAX_EXPANDED_BYTES = 16 * 1024 * 1024
 const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
 
 /** Returns the first reason why Envoy would reject a route, starting with the field's name, or undefined. */
@@ -93,7 +95,19 @@ function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: Kubern
   }
 }
 
+/** Estimates the size of a rule in one virtual host: in the worst case, an Envoy route per match and backend. */
+function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
+  const sizeOf = (value: unknown) => JSON.stringify(value, (key, each) => (key === 'TLS' ? undefined : each)).length
+  const copies = Backends?.length || 1
+  const filters = copies * sizeOf(Filters) + sizeOf(Backends?.map((each) => each.Filters) ?? [])
+  return (Matches?.length || 1) * filters + copies * sizeOf(Matches)
+}
+
 function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
+  const bytes = (Hostnames?.length || 1) * (Rules ?? []).reduce((sum, rule) => sum + expandedBytes(rule), 0)
+  if (bytes > MAX_EXPANDED_BYTES) {
+    yield `Rules take ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
+  }
   for (const [at, host] of items('Hostnames', Hostnames)) yield* field(at, required(host), hostProblem(host, true))
   for (const [name, rule] of items('Rules', Rules)) {
     for (const [at, match] of items(`${name}.Matches`, rule.Matches)) yield* matchProblems(at, match, check)
