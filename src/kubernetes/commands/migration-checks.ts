@@ -4,10 +4,12 @@
 import { foldCase } from '#base'
 import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
 import { namingOf } from '../definitions/naming.ts'
-import type { Gateway } from '../gateway-api/objects.ts'
+import { placementOf } from '../gateway-api/gateway-names.ts'
+import type { Gateway, GatewayClass } from '../gateway-api/objects.ts'
 import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
@@ -48,11 +50,10 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
   const resources = (settings.customResources ? await list<CustomObject>(tools, kinds) : []).flatMap((object) =>
     CUSTOM_RESOURCES.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
   )
-  const { enabled, className } = settings.apiGateways
   const objects = {
     resources,
     podNamespaces: namespacesInCatalog(output.split('\n').slice(1)),
-    ...(enabled ? await gatewayApiObjects(className, tools) : {}),
+    ...(settings.apiGateways.enabled ? await gatewayApiObjects(settings, tools) : {}),
   }
   const edits = migrationEdits(objects, naming)
   if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
@@ -70,8 +71,12 @@ function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNam
   return found
 }
 
-async function gatewayApiObjects(className: string, tools: ClusterTools): Promise<Partial<MigrationObjects>> {
-  const [gateways = [], routes] = await Promise.all([
+async function gatewayApiObjects(
+  { name: prefix, namespace, apiGateways }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<Partial<MigrationObjects>> {
+  const [classes = [], gateways = [], routes] = await Promise.all([
+    listGatewayApi<GatewayClass>(tools, 'gatewayclasses'),
     listGatewayApi<Gateway>(tools, 'gateways'),
     Promise.all(ROUTE_KINDS.map((kind) => listGatewayApi<Route>(tools, routeResource(kind).plural))),
   ])
@@ -79,8 +84,14 @@ async function gatewayApiObjects(className: string, tools: ClusterTools): Promis
     routes
       .filter(({ status }) => status?.parents?.some(({ controllerName }) => controllerName === CONTROLLER_NAME))
       .map((route) => ({ kind, route }))
+  const isServed = ({ spec: { gatewayClassName: name } }: Gateway) => {
+    const found = classes.find(({ metadata }) => metadata.name === name)
+    return found ? found.spec.controllerName === CONTROLLER_NAME : name === apiGateways.className
+  }
+  const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
   return {
-    gateways: gateways.filter(({ spec }) => spec.gatewayClassName === className),
+    // A gateway that runs in its own namespace already has a qualified name.
+    gateways: gateways.filter((each) => isServed(each) && !placementOf(each, placement).isNamespaced),
     routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
   }
 }
