@@ -85,7 +85,8 @@ export function conflictOf(listener: GatewayListener, others: readonly GatewayLi
     if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
     if (!isHttp(listener)) return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
     if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
-    if (JSON.stringify(versionsOf(other)) !== JSON.stringify(versionsOf(listener))) {
+    const [ours, theirs] = [versionsOf(listener), versionsOf(other)]
+    if (ours.MinVersion !== theirs.MinVersion || ours.MaxVersion !== theirs.MaxVersion) {
       return conflict('ProtocolConflict', 'and different TLS versions')
     }
   }

@@ -25,6 +25,8 @@ import type { RouteParent } from './route-parents.ts'
 import { certificatesOf, entryListener, fitsEntry, recordListener, servedListeners } from './served-listeners.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
+const REPLACED = 'an operator or another cluster wrote the config entry of this name'
+
 /** All inputs of planGateways(). */
 export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
   /** Flat by default. */
@@ -188,17 +190,19 @@ function gatewayPlan(
   if (field !== undefined) {
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
-  const sets = planListenerSets(gateway, own, listenerSets, objects)
+  // Such an entry replaces the record, and has neither client certificates nor the listeners of ListenerSets.
+  const isReplaced = objects.foreignEntries?.has(entryKey('api-gateway', name)) === true
+  const sets = isReplaced
+    ? listenerSets.map((each) => refusedListenerSet(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`))
+    : planListenerSets(gateway, own, listenerSets, objects)
   const all = [...own, ...sets.flatMap(({ listeners }) => listeners)]
   const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withOverlapWarning(each, all))
   try {
     // Reject the Gateway if someone else wrote an `api-gateway` config entry with the same name, because routes bind to
     // a gateway by name alone. A gateway that is already running is exempt: the entry may come from the same Gateway in
     // another cluster, or an operator may have taken the entry over.
-    if (!isRunning) rejectTaken('api-gateway', name, objects)
-    else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
-      ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')
-    }
+    if (!isRunning || gateway.spec.tls?.frontend !== undefined) rejectTaken('api-gateway', name, objects)
+    if (isReplaced) ignored.unshift(`spec.listeners (${REPLACED})`)
     const record = recordOf(gateway, name, all, certificate)
     return {
       ...{ ...plan, reason: 'Invalid', problem: undefined, record, listeners: warned(own) },
