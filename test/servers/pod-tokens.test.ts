@@ -99,6 +99,21 @@ test("only a registration on the pod's node, written with node:write, adds to th
   assert.deepEqual(await writable(token), [])
 })
 
+test("an API gateway's registration gives its pod the gateway's name, but only within the pod's namespace", async (context) => {
+  const { register, login, writable } = await cluster(context, [POD_RULE])
+  const token = await login(API)
+  const gateway = (Kind: string, name: string) => {
+    const { Service, ...node } = sidecarOf(API, name)
+    return register({ ...node, Service: { Kind, ID: `${Kind}-${name}`, Service: name, Port: 80, Meta: Service.Meta } })
+  }
+  await gateway('api-gateway', 'api')
+  await gateway('api-gateway', 'evil_api')
+  await gateway('terminating-gateway', 'prod_web')
+  assert.deepEqual(await writable(token), [])
+  await gateway('api-gateway', 'prod_api')
+  assert.deepEqual(await writable(token), ['prod_api', 'prod_api-sidecar-proxy'])
+})
+
 test('without pod-bound tokens, service:write is enough for any registration, and a namespaced pod is told why it cannot log in', async (context) => {
   const { register, login, client } = await cluster(context, [ACCOUNT_RULE])
   await register(sidecarOf(EVIL, 'api'))

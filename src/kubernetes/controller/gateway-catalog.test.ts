@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { instancesOf } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import type { Pod, Service } from '../api/resources.ts'
+import { PodCatalog } from '../registration/pod-catalog.ts'
 import { edgeGatewayInstances, gatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
 
 const pod = (name: string, ready: boolean, more: Partial<Pod['metadata']> = {}): Pod => ({
@@ -111,6 +112,23 @@ test("a service that takes a gateway's name does not block the registration of i
 
   await register('web')
   await assert.rejects(keep('ingress-gateway', 'web', 'w-1'), { code: 'GATEWAY_NAME_TAKEN' })
+})
+
+test("a gateway outside the release's namespace is registered for its pod, under an ID that no other pod can have", async (context) => {
+  const { client } = await (await testServers(context)).start('s1')
+  const keep = async (namespace: string, uid: string) => {
+    const gateway = { kind: 'api-gateway', name: `${namespace}_edge`, ports: [80] }
+    const instances = edgeGatewayInstances(gateway, [pod('edge-1', true, { namespace, uid })], undefined, true)
+    await reconcileGatewayInstances(client, gateway, instances)
+  }
+  await keep('shop', 'first')
+  await keep('shop', 'second')
+  await keep('blog', 'third')
+  assert.partialDeepStrictEqual(await client.get(instancesOf('shop_edge')), [
+    { ServiceID: 'shop:edge-1', ServiceMeta: { 'pod-uid': 'second', 'k8s-namespace': 'shop' } },
+  ])
+  // The registration of injected pods would delete an instance that it takes for one of its own.
+  assert.deepEqual(await new PodCatalog('consul').read(client), [])
 })
 
 test('a gateway is registered with the setting for fast statistics tags only if it has them', async (context) => {

@@ -1,0 +1,110 @@
+/**
+ * Tests which Gateways the controller serves, and which Secrets it asks the API server for.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../test/support/eventually.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { KubeApi } from '../api/kube-api.ts'
+import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { TLS_DATA } from '../gateway-api/testing/certificates.ts'
+import { GatewayApiInformers } from './gateway-api-informers.ts'
+import { GatewayWorkloads } from './gateway-workloads.ts'
+import { ControllerSettings } from './settings.ts'
+
+const GROUP = '/apis/gateway.networking.k8s.io/v1'
+const HTTP = { name: 'http', port: 80, protocol: 'HTTP' }
+const settings = ControllerSettings.fromJson(
+  {
+    ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' },
+    injection: { allowNamespaces: ['*'], qualifiedNames: true },
+    apiGateways: { enabled: true, className: 'consul', allNamespaces: true },
+  },
+  '',
+  { unknownKeys: 'refuse' },
+)
+
+async function cluster(context: TestContext) {
+  const kube = await KubeServer.start(context)
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const ending = new AbortController()
+  context.after(() => {
+    ending.abort(new Error('the test has ended'))
+    api.close()
+  })
+  return {
+    kube,
+    put(path: string, name: string, day: number, more: object = {}) {
+      const namespace = path.endsWith('classes') ? {} : { namespace: 'shop' }
+      const metadata = { name, ...namespace, creationTimestamp: `2026-01-0${day}T00:00:00Z` }
+      kube.put(`${path}/${name}`, { metadata, ...more })
+    },
+    async start() {
+      const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
+      const informers = new GatewayApiInformers(dependencies, () => {})
+      const workloads = new GatewayWorkloads(settings, dependencies, informers)
+      await informers.sync()
+      return { workloads, plan: () => workloads.plan({ grants: [], labelsOf: () => ({}) }) }
+    },
+  }
+}
+
+test('the Gateways of every accepted class are served, unless a Service has their identity', async (context) => {
+  const { kube, put, start } = await cluster(context)
+  const classes = {
+    second: { controllerName: CONTROLLER_NAME },
+    tuned: { controllerName: CONTROLLER_NAME, parametersRef: { name: 'internal' } },
+    consul: { controllerName: 'example.com/other' },
+  }
+  for (const [name, spec] of Object.entries(classes)) put(`${GROUP}/gatewayclasses`, name, 1, { spec })
+  const gateways = { a: 'second', b: 'tuned', c: 'consul', older: 'second', newer: 'second' }
+  for (const [name, gatewayClassName] of Object.entries(gateways)) {
+    put(`${GROUP}/gateways`, name, 2, { spec: { gatewayClassName, listeners: [HTTP] } })
+  }
+  put('/api/v1/services', 'older', 1)
+  put('/api/v1/services', 'newer', 3)
+  const { workloads, plan } = await start()
+  const outcomes = (await plan()).gateways.map(
+    ({ name, problem }) => `${name} ${problem?.match(/parametersRef|older Service/)}`,
+  )
+  assert.deepEqual(outcomes, [
+    'shop_a undefined',
+    'shop_b parametersRef',
+    'shop_newer undefined',
+    'shop_older older Service',
+  ])
+
+  await workloads.updateStatus()
+  const statusOf = (name: string) => JSON.stringify(kube.objects.get(`${GROUP}/gatewayclasses/${name}/status`) ?? null)
+  assert.match(statusOf('second'), /"reason":"Accepted".*"supportedFeatures":.*"GatewayInfrastructure"/)
+  assert.match(statusOf('tuned'), /"status":"False","reason":"InvalidParameters"/)
+  assert.equal(statusOf('consul'), 'null')
+})
+
+test('the controller asks only for the permitted Secrets, and follows one that is created later', async (context) => {
+  const { kube, put, start } = await cluster(context)
+  const refs = [{ name: 'early' }, { name: 'late' }, { name: 'a,b=c' }, { name: 'theirs', namespace: 'vault' }]
+  const listeners = refs.map((ref, at) => ({
+    name: `l${at}`,
+    port: 443 + at,
+    protocol: 'HTTPS',
+    tls: { certificateRefs: [ref] },
+  }))
+  put(`${GROUP}/gateways`, 'edge', 1, { spec: { gatewayClassName: 'consul', listeners } })
+  const putSecret = (name: string) => put('/api/v1/namespaces/shop/secrets', name, 1, { data: TLS_DATA })
+  putSecret('early')
+  const { plan } = await start()
+  const served = async () => (await plan()).records[0]?.Certificates?.map(({ Name }) => Name)
+  // Even the first plan must not take a Secret that has not been read yet for a missing one.
+  assert.deepEqual(await served(), ['shop/early'])
+  putSecret('late')
+  await eventually('the new Secret is served', async () =>
+    assert.deepEqual(await served(), ['shop/early', 'shop/late']),
+  )
+  const asked = kube.requests.filter((each) => each.includes('secrets')).map((each) => each.split('&')[0])
+  const expected = ['early', 'late'].map(
+    (name) => `GET /api/v1/namespaces/shop/secrets?fieldSelector=metadata.name%3D${name}`,
+  )
+  assert.deepEqual([...new Set(asked)].sort(), expected)
+})
