@@ -390,6 +390,12 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'PUT /v1/internal/gateway-api': ['Publishes and removes up to 64 Gateway API gateways and routes.', 'mesh:write'],
+    'GET /v1/internal/multi-cluster-services': [
+      'Lists the Services that this cluster exports, and those that it imports.',
+      'mesh:read and service_prefix:read',
+      'index',
+    ],
+    'PUT /v1/internal/multi-cluster-services': ['Publishes and removes up to 64 exports of Services.', 'mesh:write'],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller has published.',
       'mesh:read',

@@ -45,6 +45,10 @@ export const endpointError = errorTable({
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Gateway API records: ${problem}`,
   },
+  SERVICE_EXPORT_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot write Service exports: ${problem}`,
+  },
   KUBERNETES_SERVICE_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Kubernetes Services: ${problem}`,

@@ -71,6 +71,7 @@ export {
 export * from './kubernetes-services.ts'
 export {
   CLUSTER_SET_DOMAIN,
+  clusterIdOf,
   clusterSetAddressName,
   exportIdOf,
   isEndpointAddress,

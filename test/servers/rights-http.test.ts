@@ -293,6 +293,15 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/status/peers': { open: NAMES_ONLY },
   'GET /v1/internal/ready': { open: NAMES_ONLY },
   'GET /v1/internal/ui/service-topology/': { needs: [service('read')], path: 'payroll?kind=', shows: /Upstreams/ },
+  'GET /v1/internal/multi-cluster-services': {
+    needs: [mesh('read'), 'service_prefix "" { policy = "read" }'],
+    shows: /Imports/,
+  },
+  'PUT /v1/internal/multi-cluster-services': {
+    needs: [mesh('write')],
+    body: { Delete: ['hr/payroll'] },
+    shows: /true/,
+  },
   'GET /v1/internal/gateway-api': { needs: [mesh('read')], shows: /Gateways/ },
   'PUT /v1/internal/gateway-api': { needs: [mesh('write')], body: { DeleteGateways: ['edge'] }, shows: /true/ },
   'GET /v1/internal/kubernetes-secrets': { needs: [operator('read')], shows: /Step/ },

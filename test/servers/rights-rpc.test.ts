@@ -136,6 +136,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.GatewayAPIList': { needs: [mesh('read')], shows: DONE },
   'Hanse.KubernetesServiceApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
+  'Hanse.MultiClusterServiceList': { needs: [mesh('read'), 'service_prefix "" { policy = "read" }'], shows: DONE },
+  'Hanse.ServiceExportApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
+  'Hanse.ServiceImport': {
+    open: 'without service:read, it tells only whether the datacenter imports',
+    args: OF_PAYROLL,
+  },
   'Health.ChecksInState': { needs: [node('read')], args: { State: 'any' } },
   'Health.NodeChecks': { needs: [node('read')], args: ON_LEDGER },
   'Health.ServiceChecks': { needs: [node('read'), service('read')], args: OF_PAYROLL },

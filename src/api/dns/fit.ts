@@ -22,7 +22,9 @@ export function encodeToFit(
   const limitBytes = limitOf(question, transport)
   const { choice } = found
   const count =
-    choice === 'no' ? found.units.length : limitedCount(question, found.units, transport, settings, limitBytes)
+    choice === 'no' || found.needsAll
+      ? found.units.length
+      : limitedCount(question, found.units, transport, settings, limitBytes)
   const units = choice === 'any' ? picked(found.units, count, random) : found.units.slice(0, count)
   const wasLimited = transport === 'udp' && limitedByTransport(count, found.units.length, settings)
   const write = (kept: readonly AnswerGroup[], extras: boolean) => {
@@ -113,7 +115,7 @@ function replyOf(
     rcode: found.rcode,
     authoritative: found.authoritative,
     recursionAvailable: settings.recursors.length > 0,
-    truncated: isCut && settings.enableTruncate,
+    truncated: isCut && (settings.enableTruncate || found.needsAll === true),
     answers: units.map(({ answer }) => answer),
     authority: found.authority,
     additional,

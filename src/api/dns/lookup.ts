@@ -3,7 +3,8 @@
  * (`foreign`). The functions are pure.
  */
 import { bytesToIp } from '#base'
-import { DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
+import { CLUSTER_SET_DOMAIN, DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
+import { type ClusterSetLookup, clusterSetLookupOf } from './cluster-set.ts'
 
 /** The lookups that name a datacenter. */
 interface InDatacenter {
@@ -36,12 +37,14 @@ type DatacenterLookup = InDatacenter &
 
 export type Lookup =
   | DatacenterLookup
+  | ClusterSetLookup
   | { readonly kind: 'address'; readonly address: string; readonly domain: string }
   | { readonly kind: 'reverse'; readonly address: string; readonly domain: string }
   /** A name in our zone that matches no lookup form. */
   | { readonly kind: 'nothing'; readonly domain: string }
   | { readonly kind: 'foreign' }
 
+const CLUSTER_SET_LABELS = CLUSTER_SET_DOMAIN.split('.')
 const KINDS = ['node', 'service', 'connect', 'virtual', 'ingress', 'query', 'addr'] as const
 type KindName = (typeof KINDS)[number]
 
@@ -61,6 +64,7 @@ export function lookupOf(questionLabels: readonly string[], zone: Zone): Lookup 
     const suffix = domain.toLowerCase().split('.')
     if (domain !== '' && endsWith(labels, suffix)) return inZone(labels.slice(0, -suffix.length), domain, zone)
   }
+  if (endsWith(labels, CLUSTER_SET_LABELS)) return clusterSetLookupOf(labels.slice(0, -CLUSTER_SET_LABELS.length))
   return { kind: 'foreign' }
 }
 

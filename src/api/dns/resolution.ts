@@ -28,6 +28,8 @@ export interface Resolution {
    * limit.
    */
   readonly choice: 'any' | 'first' | 'no'
+  /** Whether the client needs all answers: no setting limits their number, and a response that is cut says so. */
+  readonly needsAll?: boolean
   /**
    * The validity of the query results that this answer was built from. The answer can be cached until one of those
    * results is invalidated. Undefined if the answer must not be cached.

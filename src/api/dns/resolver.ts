@@ -31,6 +31,7 @@ import {
 } from '#endpoints'
 import type { netError } from '#net'
 import { instanceWithWanAddress, nodeWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
+import { CLUSTER_SET_TTL_SECONDS, type ClusterSetLookup, clusterSetAnswer } from './cluster-set.ts'
 import type { DnsQueryContext } from './host-names.ts'
 import type { Lookup } from './lookup.ts'
 import {
@@ -148,6 +149,7 @@ export class Resolver {
     queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
     const { domain } = lookup
+    if (lookup.kind === 'clusterset') return this.#clusterSet(question.type, lookup, queryContext)
     if (question.type === TYPE.AXFR) return resolution({ rcode: RCODE.NOTIMP })
     if (lookup.kind === 'reverse') return this.#pointer(lookup.address, domain, queryContext)
     if (question.type === TYPE.SOA || question.type === TYPE.NS) return this.#zone(question.type, domain, queryContext)
@@ -190,8 +192,8 @@ export class Resolver {
     return resolution({ rcode: RCODE.SERVFAIL, sources: undefined })
   }
 
-  #soa(domain: string): DnsRecord {
-    const { refreshSeconds, retrySeconds, expireSeconds, minTtlSeconds } = this.settings.soa
+  #soa(domain: string, minTtlSeconds = this.settings.soa.minTtlSeconds): DnsRecord {
+    const { refreshSeconds, retrySeconds, expireSeconds } = this.settings.soa
     const serial = Math.floor(this.#options.clock.wallMs() / MS_PER_S)
     const numbers = [serial, refreshSeconds, retrySeconds, expireSeconds, minTtlSeconds]
     const [mname, rname] = [wireName(`ns.${domain}`), wireName(`hostmaster.${domain}`)]
@@ -331,6 +333,17 @@ export class Resolver {
     )
     const units = address === '' ? [] : [answerGroupOf(addressRecord(undefined, address, 0))]
     return resolution({ units, sources: undefined })
+  }
+
+  /** Refuses the query if this datacenter does not take part in Multi-Cluster Services. */
+  #clusterSet(type: number, lookup: ClusterSetLookup, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
+    const { datacenter } = this.#options.endpoints
+    const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: lookup.service, AllowStale: true })
+    return this.#read(catalog.getServiceImport, args, queryContext, ({ reply, source }) => {
+      if (!reply.Enabled) return resolution({ rcode: RCODE.REFUSED, sources: undefined })
+      const soa = this.#soa(lookup.domain, CLUSTER_SET_TTL_SECONDS)
+      return { ...clusterSetAnswer(type, lookup, reply.Import, soa), sources: source && [source] }
+    })
   }
 
   #isServed({ Checks }: CheckServiceNode): boolean {

@@ -164,6 +164,13 @@ export class Responder {
     if (question.class !== CLASS_IN) return resolution({ rcode: RCODE.REFUSED, authoritative: false })
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
+    if (lookup.kind === 'clusterset') {
+      // A recursor may serve the domain for another implementation, unless this datacenter is known to serve it.
+      const isForeign = ({ rcode }: Resolution) =>
+        rcode === RCODE.REFUSED || (rcode === RCODE.SERVFAIL && settings.recursors.length > 0)
+      if (found instanceof Promise) return found.then((late) => (isForeign(late) ? FORWARD_TO_RECURSORS : late))
+      return isForeign(found) ? 'foreign' : found
+    }
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
       // Forward a failed reverse lookup to the recursors too, so that reverse lookups of external addresses keep
       // working while the primary is unreachable.

@@ -36,6 +36,7 @@ import {
 import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
+import { multiClusterServicesRoute } from './multi-cluster-services.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
 
 const CATALOG = { metaOnError: true, showsConsistency: true }
@@ -57,6 +58,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
     gatewayApiRoute(context),
+    multiClusterServicesRoute(context),
     kubernetesSecretsRoute(context),
   ]
 }

@@ -138,16 +138,23 @@ export const ServiceExportsRequest = struct('ServiceExportsRequest', {
 })
 export type ServiceExportsRequest = ReturnType<typeof ServiceExportsRequest.of>
 
-/** Response with the exports and imports of a datacenter. */
-export const IndexedMultiClusterServices = struct('IndexedMultiClusterServices', {
+const multiClusterServices = {
   Enabled: bool,
-  Datacenter: string,
   Exports: list(ServiceExport),
   /** `namespace/name` of the exports that the primary has stored for the other datacenters. */
   Shared: list(string),
   /** Those of `Shared` that lack endpoints because of a limit. */
   SharedWithoutEndpoints: list(string),
   Imports: list(ServiceImport),
+}
+
+/** The exports and imports of a datacenter. */
+export const MultiClusterServices = struct('MultiClusterServices', multiClusterServices)
+export type MultiClusterServices = ReturnType<typeof MultiClusterServices.of>
+
+/** Response with the exports and imports of a datacenter. */
+export const IndexedMultiClusterServices = struct('IndexedMultiClusterServices', {
+  ...multiClusterServices,
   ...queryMeta,
 })
 export type IndexedMultiClusterServices = ReturnType<typeof IndexedMultiClusterServices.of>

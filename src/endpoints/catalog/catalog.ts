@@ -40,6 +40,7 @@ export { deregister, register } from './catalog-write.ts'
 export { applyGatewayApi, listGatewayApi } from './gateway-api.ts'
 export { gatewayServices } from './gateway-services.ts'
 export { applyKubernetesServices, listKubernetesServices } from './kubernetes-services.ts'
+export { applyServiceExports, getServiceImport, listMultiClusterServices } from './multi-cluster-services.ts'
 export { virtualIpForService } from './virtual-ips.ts'
 export { virtualUpstreams } from './virtual-upstreams.ts'
 

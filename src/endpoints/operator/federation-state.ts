@@ -19,6 +19,7 @@ import {
   ZERO_TIME,
 } from '#codec'
 import { canReadCheckedInstance } from '../acl-filters.ts'
+import { deleteStateRetainingExports } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible } from '../permissions.ts'
@@ -35,7 +36,7 @@ export const apply = writeOperation({
   async run(context, { Op, State }) {
     if (State === null || State.Datacenter === '') throw invalid('Must provide a federation state with a datacenter')
     if (Op === 'delete') {
-      await context.state.write((tx) => tx.deleteFederationState(State.Datacenter))
+      await context.state.write((tx) => deleteStateRetainingExports(tx, State.Datacenter))
       return true
     }
     if (Op !== 'upsert') throw invalid(`Invalid federation state operation "${Op}"`)

@@ -21,7 +21,7 @@ import {
   untilAborted,
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
-import { servicesInMesh } from '#endpoints'
+import { deleteStateRetainingExports, servicesInMesh } from '#endpoints'
 import { parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
@@ -33,6 +33,7 @@ import {
   type PublishedKubernetesServices,
   publishedKubernetesServices,
 } from './published-kubernetes-services.ts'
+import { comparableExports, ExportPublisher } from './published-service-exports.ts'
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -120,7 +121,10 @@ export class FederationStateAntiEntropy {
    * The service lists that were last published, and the ModifyIndex of the locally replicated federation state before
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
-  #published: { readonly services: string; readonly records: string; readonly before: number | undefined } | undefined
+  #published:
+    | (Readonly<Record<'services' | 'records' | 'exports', string>> & { readonly before: number | undefined })
+    | undefined
+  readonly #exports: ExportPublisher
   #hasOmittedNames = false
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
@@ -128,6 +132,7 @@ export class FederationStateAntiEntropy {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
     this.#pause = new Pause(dependencies.clock)
+    this.#exports = new ExportPublisher(dependencies)
   }
 
   start(): void {
@@ -158,21 +163,31 @@ export class FederationStateAntiEntropy {
       this.#reportOmittedNames(value.omitted)
       const services = value.services.join()
       const records = comparableRecords(kubernetes.records)
-      const watches = [watch, kubernetesWatch]
+      const gateways = comparableForm(value.ours)
+      // The JSON forms are longer than the encoded ones, and a name has a header of up to three bytes.
+      const otherBytes =
+        gateways.length + services.length + 2 * value.services.length + Math.min(records.length, MAX_PUBLISHED_BYTES)
+      const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
+      const exports = comparableExports(exported.records)
+      const watches = [watch, kubernetesWatch, exportWatch]
       const copied = value.stored?.ModifyIndex
       const arrived = this.#published?.before === copied ? undefined : this.#published
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
       const storedRecords = value.stored?.KubernetesServices
       const knownRecords = storedRecords ? comparableRecords(storedRecords) : (arrived?.records ?? '')
+      const storedExports = value.stored?.ServiceExports
+      const knownExports = storedExports ? comparableExports(storedExports) : (arrived?.exports ?? '')
       const same =
         value.stored !== undefined &&
-        comparableForm(value.stored.MeshGateways) === comparableForm(value.ours) &&
+        comparableForm(value.stored.MeshGateways) === gateways &&
         knownServices === services &&
-        knownRecords === records
+        knownRecords === records &&
+        knownExports === exports
       try {
         if (same) {
           // A primary of an earlier Hanse release stores the services but drops the records, until it is upgraded.
-          const isDropped = records !== '' && !storedRecords && Boolean(value.stored?.Services)
+          const isDropped =
+            (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
           await this.#untilFired(watches, signal, isDropped ? REPUBLISH_INTERVAL_MS : undefined)
           if (!watches.some(({ fired }) => fired)) this.#published = undefined
           await sleep(clock, DEBOUNCE_MS, signal)
@@ -186,10 +201,11 @@ export class FederationStateAntiEntropy {
             Servers: servers(),
             Services: value.services.length === 0 ? null : value.services,
             KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
+            ServiceExports: exported.records.length === 0 ? null : exported.records,
             UpdatedAt: new Date(clock.wallMs()).toISOString(),
           }),
         })
-        this.#published = { services, records, before: copied }
+        this.#published = { services, records, exports, before: copied }
         backoff.reset()
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
@@ -258,8 +274,10 @@ export function compareFederationStates(
     const copy = copied.get(state.Datacenter)
     // After a promotion, the copy's index is one of the previous primary, and may happen to be equal.
     if (copy?.UpdatedAt !== state.UpdatedAt) return false
-    // A copy that an earlier release made lacks the Kubernetes Services.
-    return copy.PrimaryModifyIndex === state.ModifyIndex && !(state.KubernetesServices && !copy.KubernetesServices)
+    // A copy that an earlier release made lacks the Kubernetes Services or the exports.
+    const isPartial =
+      (state.KubernetesServices && !copy.KubernetesServices) || (state.ServiceExports && !copy.ServiceExports)
+    return copy.PrimaryModifyIndex === state.ModifyIndex && !isPartial
   }
   return {
     deletions: local.filter((state) => !theirs.has(state.Datacenter)),
@@ -279,7 +297,7 @@ export function replicatedFederationStates(
     keyOf: (record) => stringField(record, 'Datacenter'),
     compare: compareFederationStates,
     apply: async ({ deletions, upserts }, round) => {
-      const remove = (tx: WriteTx, { Datacenter }: FederationState) => tx.deleteFederationState(Datacenter)
+      const remove = (tx: WriteTx, { Datacenter }: FederationState) => deleteStateRetainingExports(tx, Datacenter)
       const put = (tx: WriteTx, entry: FederationState) =>
         tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
       await writeReplicas(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)

@@ -6,6 +6,7 @@
  */
 import { activeMember, activeMembers } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
+import { deleteStateRetainingExports } from '#endpoints'
 import { asServer } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { unsupportedReason } from '../waits.ts'
@@ -50,7 +51,7 @@ export function trackPresence(core: TrustCore): void {
         Members: (trust.Members ?? []).map((member) => changed.get(member.ID) ?? member),
       }))
       const absent = [...changed.values()].filter(({ Absent }) => Absent)
-      return absent.filter(({ Datacenter }) => tx.deleteFederationState(Datacenter))
+      return absent.filter(({ Datacenter }) => deleteStateRetainingExports(tx, Datacenter))
     })
     for (const { Datacenter: datacenter } of departed) {
       log.info('deleted the federation state of a departed datacenter', { datacenter })

@@ -1,0 +1,128 @@
+/**
+ * The names of ServiceImports in `clusterset.local`. The functions are pure.
+ *
+ * Source: KEP-1645, "Kubernetes DNS-Based Multicluster Service Discovery" (specification.md).
+ */
+import type { ExportedPort, ServiceImport } from '#codec'
+import { CLUSTER_SET_DOMAIN, isExportId, qualifiedName } from '#mesh'
+import { type DnsRecord, RCODE, TYPE, wireName } from './message.ts'
+import { txtData } from './message-writer.ts'
+import { type AnswerGroup, addressRecord, answerGroupOf, type Resolution, record, resolution } from './resolution.ts'
+
+/** The TTL of all answers, also of negative ones. CoreDNS caches none for less. */
+export const CLUSTER_SET_TTL_SECONDS = 5
+const SCHEMA_VERSION = '1.0.0'
+
+/** A name in `clusterset.local`. */
+export interface ClusterSetLookup {
+  readonly kind: 'clusterset'
+  readonly domain: string
+  /** The mesh service; empty if the name belongs to none. */
+  readonly service: string
+  /** The labels before the Service's name or, without a service, before the domain. */
+  readonly prefix: readonly string[]
+}
+
+/** @param labels - the lowercase labels before the domain */
+export function clusterSetLookupOf(labels: readonly string[]): ClusterSetLookup {
+  const [name = '', namespace = '', kind] = labels.slice(-3)
+  const named =
+    kind === 'svc' && isExportId(`${namespace}/${name}`)
+      ? { service: qualifiedName(namespace, name), prefix: labels.slice(0, -3) }
+      : { service: '', prefix: labels }
+  return { kind: 'clusterset', domain: CLUSTER_SET_DOMAIN, ...named }
+}
+
+/** An address with its name and ports: the virtual IP, or an endpoint of a headless import. */
+interface Target {
+  readonly address: string
+  /** The labels before the Service's name. */
+  readonly prefix: readonly string[]
+  readonly ports: readonly ExportedPort[]
+}
+
+function targetsOf({ Headless, Address, Ports, Sources }: ServiceImport): readonly Target[] {
+  if (!Headless) return Address === '' ? [] : [{ address: Address, prefix: [], ports: Ports ?? [] }]
+  return (Sources ?? []).flatMap(({ Cluster, Slices }) =>
+    (Slices ?? []).flatMap((slice) =>
+      (slice.Endpoints ?? []).map(({ Address: address, Hostname }) => ({
+        address,
+        prefix: [Hostname || address.replace(/[.:]/g, '-'), Cluster],
+        ports: slice.Ports ?? [],
+      })),
+    ),
+  )
+}
+
+function addresses(targets: readonly Target[], type: number): readonly AnswerGroup[] {
+  return [...new Set(targets.map(({ address }) => address))]
+    .map((address) => addressRecord(undefined, address, CLUSTER_SET_TTL_SECONDS))
+    .filter((found) => type === found.type || type === TYPE.ANY)
+    .map(answerGroupOf)
+}
+
+/** One SRV record for each name and port number, because a record does not tell TCP from UDP. */
+function services(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
+  const byName = Map.groupBy(targets, ({ prefix }) => [...prefix, Name, Namespace, 'svc', CLUSTER_SET_DOMAIN].join('.'))
+  return [...byName].flatMap(([name, own]) => {
+    const target = wireName(name)
+    const extra = own.map(({ address }) => addressRecord(target, address, CLUSTER_SET_TTL_SECONDS))
+    return [...new Set(own.flatMap(({ ports }) => ports.map(({ Port }) => Port)))].map((port, at) => {
+      const data = { kind: 'srv', priority: 0, weight: 100, port, target } as const
+      return {
+        answer: record(undefined, TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
+        essential: [],
+        extra: at === 0 ? extra : [],
+      }
+    })
+  })
+}
+
+/** @returns undefined if the name does not exist */
+function serviceRecords(
+  type: number,
+  prefix: readonly string[],
+  found: ServiceImport,
+): readonly AnswerGroup[] | undefined {
+  const all = targetsOf(found)
+  const [last = '', first] = prefix.toReversed()
+  if (prefix.length > 2) return undefined
+  if (last.startsWith('_')) {
+    const isAsked = ({ Name, Protocol }: ExportedPort) =>
+      `_${Protocol.toLowerCase()}` === last && Name !== '' && (first === undefined || `_${Name}` === first)
+    const serving = all
+      .map((each) => ({ ...each, ports: each.ports.filter(isAsked) }))
+      .filter(({ ports }) => ports.length > 0)
+    if (serving.length === 0) return undefined
+    return type === TYPE.SRV && first !== undefined ? services(serving, found) : []
+  }
+  const named = all.filter((each) => prefix.every((label, at) => each.prefix.at(at - prefix.length) === label))
+  if (named.length === 0) return undefined
+  // The specification forbids records that select a single cluster.
+  if (prefix.length === 1) return []
+  return type === TYPE.SRV ? services(named, found) : addresses(named, type)
+}
+
+/** @returns undefined if the name does not exist */
+function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): readonly AnswerGroup[] | undefined {
+  if (prefix.length === 0) return type === TYPE.SOA ? [answerGroupOf(soa)] : []
+  if (prefix.length === 1 && prefix[0] === 'dns-version') {
+    const version = record(undefined, TYPE.TXT, CLUSTER_SET_TTL_SECONDS, txtData(SCHEMA_VERSION))
+    return type === TYPE.TXT ? [answerGroupOf(version)] : []
+  }
+  // A resolver may take NXDOMAIN to mean that no name below exists either (RFC 8020).
+  return prefix.length <= 2 && prefix.at(-1) === 'svc' ? [] : undefined
+}
+
+/** Answers a question about a name in `clusterset.local`, given the import that the name belongs to. */
+export function clusterSetAnswer(
+  type: number,
+  { service, prefix }: ClusterSetLookup,
+  found: ServiceImport | null,
+  soa: DnsRecord,
+): Resolution {
+  const units =
+    service === '' ? zoneRecords(type, prefix, soa) : found ? serviceRecords(type, prefix, found) : undefined
+  if (units === undefined) return resolution({ rcode: RCODE.NXDOMAIN, authority: [soa] })
+  return resolution({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
+}

@@ -1,0 +1,117 @@
+/**
+ * The operations of Multi-Cluster Services: the controller writes its cluster's exports and reads the imports, and DNS
+ * reads single imports.
+ *
+ * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
+ */
+import {
+  bool,
+  DCSpecificRequest,
+  encode,
+  IndexedMultiClusterServices,
+  IndexedServiceImport,
+  ServiceExport,
+  ServiceExportsRequest,
+  ServiceSpecificRequest,
+} from '#codec'
+import { exportIdOf, isExportId, qualifiedName, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
+import { endpointError } from '../errors.ts'
+import { readOperation, writeOperation } from '../operation.ts'
+import { serviceImport, serviceImports, validExportsOf } from './service-imports.ts'
+
+/** Lists the exports and imports of a datacenter. Imports have the pods' addresses, so each needs `service:read`. */
+export const listMultiClusterServices = readOperation({
+  name: 'Hanse.MultiClusterServiceList',
+  args: DCSpecificRequest,
+  reply: IndexedMultiClusterServices,
+  scope: 'datacenter',
+  authorize(_, permissions) {
+    permissions.need(permissions.allows.meshRead(), 'mesh:read')
+    // A partial list would make the controller delete the other imports.
+    permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
+  },
+  query(tx, _, { datacenter }) {
+    const shared = [...validExportsOf(tx.federationStates.get(datacenter)?.ServiceExports ?? null).values()]
+    return IndexedMultiClusterServices.of({
+      Enabled: tx.isMultiClusterEnabled(),
+      Exports: tx.serviceExports.all(),
+      Shared: shared.map(exportIdOf),
+      SharedWithoutEndpoints: shared.filter(({ EndpointsOmitted }) => EndpointsOmitted).map(exportIdOf),
+      Imports: serviceImports(tx, datacenter),
+    })
+  },
+})
+
+/** Reads the import of a mesh service. Without `service:read`, there seems to be none. */
+export const getServiceImport = readOperation({
+  name: 'Hanse.ServiceImport',
+  args: ServiceSpecificRequest,
+  reply: IndexedServiceImport,
+  scope: 'here',
+  query: (tx, { ServiceName }, { datacenter }) =>
+    IndexedServiceImport.of({
+      Enabled: tx.isMultiClusterEnabled(),
+      Import: serviceImport(tx, datacenter, ServiceName) ?? null,
+    }),
+  filter(reply, { allows }) {
+    const filtered =
+      reply.Import !== null && !allows.serviceRead(qualifiedName(reply.Import.Namespace, reply.Import.Name))
+    return { reply: filtered ? { ...reply, Import: null } : reply, filtered }
+  },
+})
+
+/**
+ * Changes the settings, and deletes and then puts exports, in one transaction.
+ * @returns true
+ */
+export const applyServiceExports = writeOperation({
+  name: 'Hanse.ServiceExportApply',
+  args: ServiceExportsRequest,
+  reply: bool,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshWrite(), 'mesh:write'),
+  async run({ state, metrics }, { Settings, Put, Delete }) {
+    const [puts, deletes] = [Put ?? [], Delete ?? []]
+    validate(puts, deletes)
+    await state.write((tx) => {
+      const before = tx.serviceExports.all()
+      if (Settings !== null) tx.putMultiClusterSettings(Settings)
+      for (const id of deletes) tx.deleteServiceExport(id)
+      for (const record of puts) tx.putServiceExport(record)
+      const problem = limitProblem(before, tx.serviceExports.all())
+      if (problem === undefined) return
+      metrics.count('hanse.catalog.limit_reached', 1, { limit: 'service_exports' })
+      throw invalid(problem)
+    })
+    return true
+  },
+})
+
+const invalid = (problem: string) => endpointError('SERVICE_EXPORT_INVALID', { problem })
+
+/** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
+function limitProblem(before: readonly ServiceExport[], after: readonly ServiceExport[]): string | undefined {
+  const { exports: limit, exportsPerNamespace } = SERVICE_EXPORT_LIMITS
+  if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} exports`
+  const had = Map.groupBy(before, ({ Namespace }) => Namespace)
+  const [full] =
+    [...Map.groupBy(after, ({ Namespace }) => Namespace)].find(
+      ([namespace, own]) => own.length > Math.max(exportsPerNamespace, had.get(namespace)?.length ?? 0),
+    ) ?? []
+  return full && `namespace "${full}" has reached the limit of ${exportsPerNamespace} exports`
+}
+
+function validate(puts: readonly ServiceExport[], deletes: readonly string[]): void {
+  const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
+  const count = puts.length + deletes.length
+  if (count > operations) throw invalid(`the request has ${count} operations; the limit is ${operations}`)
+  const wrong = deletes.findIndex((id) => !isExportId(id))
+  if (wrong >= 0) throw invalid(`Delete[${wrong}] is not the namespace/name of a Service`)
+  for (const [at, record] of puts.entries()) {
+    const problem = serviceExportProblem(record)
+    if (problem !== undefined)
+      throw invalid(`Put[${at}] (${JSON.stringify(exportIdOf(record).slice(0, 127))}): ${problem}`)
+  }
+  const bytes = puts.reduce((sum, record) => sum + encode(ServiceExport, record).length, 0)
+  if (bytes > requestBytes) throw invalid(`the exports have ${bytes} bytes; the limit is ${requestBytes}`)
+}

@@ -1,0 +1,115 @@
+/**
+ * The exports of Multi-Cluster Services that a datacenter shares in its federation state.
+ *
+ * Source: docs/protocol/federation.md §5.
+ */
+
+import type { Logger, Metrics } from '#base'
+import { encode, ServiceExport } from '#codec'
+import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
+import type { ReadTx, State, StateReadResult } from '#state'
+
+/** Maximum encoded size of the published exports. */
+export const MAX_EXPORT_BYTES = 384 * 1024
+/** The size that a federation state can have and still fit into one store transaction. */
+const MAX_STATE_BYTES = 928 * 1024
+/** The space for exports changes in steps, so that one new service rarely changes what is published. */
+const STEP_BYTES = 16 * 1024
+
+export interface PublishedServiceExports {
+  readonly records: readonly ServiceExport[]
+  /** The IDs of the exports that are left out, or published without their endpoints. */
+  readonly omitted: readonly string[]
+}
+
+/** Returns the space that the rest of a federation state leaves. Gateways, services and ports matter more. */
+function spaceForExports(otherBytes: number): number {
+  const free = Math.floor((MAX_STATE_BYTES - otherBytes) / STEP_BYTES) * STEP_BYTES
+  return Math.max(0, Math.min(MAX_EXPORT_BYTES, free))
+}
+
+const comparableForms = new WeakMap<object, string>()
+
+/** Serializes exports for comparison. The result is memoized, because every change to an instance compares them. */
+export function comparableExports(records: readonly ServiceExport[]): string {
+  const text =
+    comparableForms.get(records) ??
+    records.map((record) => Buffer.from(encode(ServiceExport, record)).toString('latin1')).join('')
+  comparableForms.set(records, text)
+  return text
+}
+
+/** An export without its endpoints, or the endpoints that it adds. */
+interface Part {
+  /** The record to publish if this part fits. */
+  readonly record: ServiceExport
+  readonly bytes: number
+  /** Lower ranks are kept longer. Only a headless Service needs its endpoints to be called. */
+  readonly rank: number
+}
+
+function partsOf(record: ServiceExport): readonly Part[] {
+  const bytes = encode(ServiceExport, record).length
+  if (!record.Slices?.length) return [{ record, bytes, rank: 0 }]
+  const bare = { ...record, Slices: null, EndpointsOmitted: true }
+  const base = { record: bare, bytes: encode(ServiceExport, bare).length, rank: 0 }
+  return [base, { record, bytes: bytes - base.bytes, rank: record.Headless ? 1 : 2 }]
+}
+
+/** Takes the excess from the namespaces that use the most space, so that one tenant cannot displace the others. */
+export function publishedServiceExports(tx: ReadTx, limitBytes: number): PublishedServiceExports {
+  const all = tx.isMultiClusterEnabled() ? tx.serviceExports.all().slice(0, SERVICE_EXPORT_LIMITS.exports) : []
+  const parts = [...Map.groupBy(all.flatMap(partsOf), ({ record }) => record.Namespace).values()].flatMap((own) => {
+    let used = 0
+    return own
+      .sort((a, b) => a.rank - b.rank || a.record.CreatedAt - b.record.CreatedAt)
+      .map((part) => {
+        used += part.bytes
+        return { ...part, used }
+      })
+  })
+  const kept = new Map<string, ServiceExport>()
+  const omitted = new Set<string>()
+  let total = 0
+  for (const { record, bytes } of parts.sort((a, b) => a.used - b.used)) {
+    total += bytes
+    if (total > limitBytes) omitted.add(exportIdOf(record))
+    else kept.set(exportIdOf(record), record)
+  }
+  const records = all.flatMap((record) => kept.get(exportIdOf(record)) ?? [])
+  return { records, omitted: [...omitted] }
+}
+
+interface Dependencies {
+  readonly state: State
+  readonly log: Logger
+  readonly metrics: Metrics
+}
+
+/** Reads the exports to publish, only after a change, and reports those that do not fit. */
+export class ExportPublisher {
+  readonly #dependencies: Dependencies
+  #last: (StateReadResult<PublishedServiceExports> & { readonly limitBytes: number }) | undefined
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** @param otherBytes - the size of the rest of the federation state */
+  read(otherBytes: number): StateReadResult<PublishedServiceExports> {
+    const { state, log, metrics } = this.#dependencies
+    const [last, limitBytes] = [this.#last, spaceForExports(otherBytes)]
+    if (last?.limitBytes === limitBytes && !last.watch.fired) return last
+    this.#last = { ...state.read((tx) => publishedServiceExports(tx, limitBytes)), limitBytes }
+    const { omitted } = this.#last.value
+    if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_service_exports' })
+    if (omitted.length > 0 && !last?.value.omitted.length) {
+      const facts = { omitted: omitted.length, first: omitted[0], limitBytes }
+      log.warn(
+        'too many ServiceExports for the federation state: other datacenters lack some, or their endpoints',
+        facts,
+      )
+    }
+    return this.#last
+  }
+}
