@@ -205,6 +205,12 @@ export const WRITTEN: PlacedAnnotations = {
     'The objects that run a Gateway, such as its Deployment',
     'A hash of the desired object, to detect when it needs an update.',
   ],
+  'hanse/imported-by': [
+    'ServiceImports and their EndpointSlices',
+    'A label with the datacenter whose controller owns the object.',
+  ],
+  'hanse/exported-labels': ['ServiceImports', 'The keys of the labels that come from a ServiceExport.'],
+  'hanse/exported-annotations': ['ServiceImports', 'The keys of the annotations that come from a ServiceExport.'],
   'hanse/stub-domains': ['The kube-dns ConfigMap', 'The stub domains that `hanse k8s dns` added.'],
 }
 

@@ -7,15 +7,16 @@ import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 export const command: Command = {
   name: 'k8s dns',
   help: `Configures the cluster's DNS (CoreDNS or kube-dns, and NodeLocal DNSCache) to forward queries for names such as api.virtual.dc2.consul to the datacenter's
-Hanse servers. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The command
+Hanse servers, and with Multi-Cluster Services also those for clusterset.local. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The command
 fails if another server block in the Corefile already handles the domain, or if NodeLocal DNSCache needs a rule that cannot be added safely.
 To revert the change, run \`hanse k8s uninstall\`.`,
   flags: CLUSTER_FLAGS,
   async run(context) {
     const { configureClusterDns: forwardNames } = await import('#kubernetes')
     const tools = await clusterTools(context)
-    const { domain, address, notes } = await forwardNames(context.flags.string('release'), tools)
-    context.print(`Cluster DNS of ${tools.name} now forwards to ${address} for the domain "${domain}"`)
+    const { domain, furtherDomains, address, notes } = await forwardNames(context.flags.string('release'), tools)
+    for (const each of [domain, ...furtherDomains])
+      context.print(`Cluster DNS of ${tools.name} now forwards to ${address} for the domain "${each}"`)
     for (const note of notes) context.warn(note)
     return 0
   },

@@ -250,8 +250,9 @@ export class KubeApi {
     resource: Resource,
     { name, namespace }: Pick<ObjectMeta, 'name' | 'namespace'>,
     change: object,
+    subresource = '',
   ): Promise<T> {
-    const path = pathOf(resource, namespace, name)
+    const path = pathOf(resource, namespace, name) + (subresource === '' ? '' : `/${subresource}`)
     const options = { body: change, contentType: 'application/merge-patch+json' }
     const { status, text } = await this.#send('PATCH', path, options)
     return parsed<T>('PATCH', path, status, text)

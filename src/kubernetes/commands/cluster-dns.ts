@@ -7,6 +7,7 @@
  * change that might break it is rejected.
  */
 import { messageOf } from '#base'
+import { CLUSTER_SET_DOMAIN } from '#mesh'
 import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -297,7 +298,9 @@ export async function forwardingProblem(
   })
   if (edits === undefined) return missing
   if (edits.some(isChange)) {
-    const isOutdated = edits.some((edit) => textOf(edit)?.includes(`forward . ${address}\n`))
+    const isOutdated = edits.some(
+      (edit) => isChange(withoutBlock(edit, domain)) && textOf(edit)?.includes(`forward . ${address}\n`),
+    )
     const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers while the servers are up`
     return isOutdated ? { text, hint } : missing
   }
@@ -324,21 +327,29 @@ export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Pro
  * Configures cluster DNS so that pods can resolve the mesh DNS names of the datacenter that runs in this cluster.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
- * @returns the domain, and what the operator still has to do
+ * @returns the domains, and what the operator still has to do
  * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()
  */
 export async function configureClusterDns(
   release: string | undefined,
   tools: ClusterTools,
-): Promise<ForwardedDomain & { readonly notes: readonly string[] }> {
+): Promise<ForwardedDomain & Readonly<Record<'furtherDomains' | 'notes', readonly string[]>>> {
   const settings = await installedRelease(release, tools)
   const forwarded = await domainOf(settings, tools)
   await forwardDomain(forwarded, tools)
+  const furtherDomains = furtherDomainsOf(settings)
+  for (const domain of furtherDomains) await forwardDomain({ ...forwarded, domain }, tools)
   const notes = (await cacheFiles(tools).catch(() => [])).flatMap((file) =>
-    cacheNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, forwarded),
+    [forwarded.domain, ...furtherDomains].flatMap((domain) =>
+      cacheNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, { ...forwarded, domain }),
+    ),
   )
-  return { ...forwarded, notes }
+  return { ...forwarded, furtherDomains, notes: [...new Set(notes)] }
 }
+
+/** Returns the domains that the datacenter serves besides its own. */
+export const furtherDomainsOf = ({ multiClusterServices }: ControllerSettings): readonly string[] =>
+  multiClusterServices.enabled ? [CLUSTER_SET_DOMAIN] : []
 
 /**
  * Returns the datacenter's DNS domain and the cluster IP of its DNS Service.

@@ -15,6 +15,7 @@ import { domainOf, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { uninstallWarnings } from './dependents.ts'
 import { installedReleases, isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
+import { removeMultiClusterServices } from './uninstall-imports.ts'
 
 interface List {
   readonly items: readonly KubeObject[]
@@ -78,6 +79,8 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
     // forwarding either.
     else if (changed !== false) print(`Failed to check whether cluster DNS forwards "${settings.domain}": ${changed}`)
   }
+  if (settings !== undefined)
+    for (const line of await removeMultiClusterServices(settings, others, dns?.address, tools)) print(line)
   const volumes = await namesOf(['persistentvolumeclaims', '--selector', `app=consul,release=${release}`], tools)
   const left = [
     ...definitions.map((name) => `customresourcedefinition/${name}`),

@@ -36,6 +36,7 @@ import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { deleteObsoleteAuthMethods, probeLogin, probeSecondaries } from './login-probe.ts'
+import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
 import { podRegistrationSettingsOf } from './pod-release.ts'
 import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -141,6 +142,7 @@ class Leader {
     this.#gateways.start()
     startTrustTasks(this.#tasks, () => this.#gateways.writeFederationSecret())
     if (settings.injection.enabled) this.#startPodTasks()
+    startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
     await this.#tasks.stopped()
   }

@@ -1,0 +1,33 @@
+/**
+ * Starts the leader's tasks for Multi-Cluster Services.
+ */
+import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import { withdrawExports } from '../multi-cluster/export-writes.ts'
+import { MultiClusterController } from '../multi-cluster/multi-cluster-controller.ts'
+import type { LeaderTasks } from './leader-tasks.ts'
+
+const RESYNC_MS = 10 * 60_000
+
+export function startMultiClusterTasks(tasks: LeaderTasks): void {
+  const { settings, dependencies } = tasks
+  const client = async () => {
+    await tasks.localAclReady.promise
+    return tasks.servers.as('local')
+  }
+  if (!settings.multiClusterServices.enabled) {
+    tasks.start('ServiceExports', RESYNC_MS, async () => withdrawExports(await client()))
+    return
+  }
+  const controller = new MultiClusterController(
+    {
+      datacenter: settings.datacenter,
+      isInMesh: (namespace) => isNamespaceAllowed(namespace, settings.injection),
+      client,
+      onExportChange: () => exports.trigger(),
+      onImportChange: () => imports.trigger(),
+    },
+    dependencies,
+  )
+  const exports = tasks.start('ServiceExports', RESYNC_MS, () => controller.reconcileExports())
+  const imports = tasks.start('ServiceImports', RESYNC_MS, () => controller.reconcileImports())
+}

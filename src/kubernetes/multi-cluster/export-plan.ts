@@ -1,0 +1,179 @@
+/**
+ * Turns ServiceExports into the records for the servers, and into their conditions. No I/O.
+ */
+import { ExportedPort, type ExportedSlice, encode, type MultiClusterServices, ServiceExport } from '#codec'
+import { exportIdOf, isEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
+import { keyOf } from '../registration/trimmed-objects.ts'
+import type { Condition, ExportableService, PortSpec, ServiceExportObject, SliceObject } from './objects.ts'
+
+/** The timeout of a session affinity if the Service sets none. */
+const DEFAULT_AFFINITY_SECONDS = 10_800
+export const EXPORT_CONDITION_TYPES = ['Valid', 'Ready', 'Conflict']
+
+/** An export is either published as `record`, or has the conditions `refusal`. */
+export type ExportPlan = { readonly object: ServiceExportObject } & (
+  | { readonly record: ServiceExport; readonly refusal?: undefined }
+  | { readonly record?: undefined; readonly refusal: readonly Condition[] }
+)
+
+export interface ExportContext {
+  isInMesh(namespace: string): boolean
+  /** These take the `namespace/name` of a Service. */
+  serviceOf(key: string): ExportableService | undefined
+  slicesOf(key: string): readonly SliceObject[]
+}
+
+const condition = (type: string, isTrue: boolean, reason: string, message: string): Condition => ({
+  ...{ type, status: isTrue ? 'True' : 'False' },
+  ...{ reason, message },
+})
+const VALID = condition('Valid', true, 'Valid', 'The Service can be exported.')
+
+const portsOf = (ports: readonly PortSpec[] | null | undefined): readonly ExportedPort[] =>
+  (ports ?? []).flatMap(({ name = '', protocol = 'TCP', port, appProtocol = '' }) =>
+    port ? [ExportedPort.of({ Name: name, Protocol: protocol, Port: port, AppProtocol: appProtocol })] : [],
+  )
+
+const byText =
+  <T>(textOf: (item: T) => string) =>
+  (a: T, b: T) =>
+    textOf(a) < textOf(b) ? -1 : 1
+
+/** Groups the endpoints, in an order that does not depend on how Kubernetes has spread them over slices. */
+function endpointsOf(
+  slices: readonly SliceObject[],
+  limit: number,
+): Pick<ServiceExport, 'Slices' | 'EndpointsOmitted'> {
+  const described = slices.map((slice) => ({
+    AddressType: slice.addressType,
+    Ports: portsOf(slice.ports).toSorted(byText(({ Name }) => Name)),
+    Endpoints: (slice.endpoints ?? [])
+      .map(({ addresses, hostname = '', zone = '' }) => ({
+        Address: addresses[0] ?? '',
+        Hostname: hostname,
+        Zone: zone,
+      }))
+      .filter(({ Address }) => isEndpointAddress(Address, slice.addressType)),
+  }))
+  const groups = Map.groupBy(
+    described.filter(({ AddressType, Endpoints }) => AddressType !== 'FQDN' && Endpoints.length > 0),
+    ({ AddressType, Ports }) => JSON.stringify([AddressType, Ports]),
+  )
+  const Slices: ExportedSlice[] = []
+  let [free, EndpointsOmitted] = [limit, false]
+  for (const [, group] of [...groups].sort(byText(([key]) => key))) {
+    const distinct = new Map(group.flatMap(({ Endpoints }) => Endpoints.map((each) => [each.Address, each] as const)))
+    const all = [...distinct.values()].sort(byText(({ Address }) => Address))
+    const Endpoints = all.slice(0, Slices.length < SERVICE_EXPORT_LIMITS.slices ? free : 0)
+    EndpointsOmitted ||= Endpoints.length < all.length
+    free -= Endpoints.length
+    if (group[0] !== undefined && Endpoints.length > 0) Slices.push({ ...group[0], Endpoints })
+  }
+  return { Slices, EndpointsOmitted }
+}
+
+function planExport(object: ServiceExportObject, context: ExportContext): ExportPlan {
+  const invalid = (reason: string, message: string): ExportPlan => ({
+    object,
+    refusal: [condition('Valid', false, reason, message), condition('Ready', false, 'Failed', message)],
+  })
+  const { name, namespace = '', creationTimestamp = '' } = object.metadata
+  if (!context.isInMesh(namespace)) return invalid('NotInMesh', `The mesh excludes the namespace "${namespace}".`)
+  const service = context.serviceOf(keyOf(object))
+  if (service === undefined) return invalid('NoService', `The namespace has no Service "${name}".`)
+  const { spec = {} } = service
+  if (spec.type === 'ExternalName') return invalid('InvalidServiceType', 'An ExternalName Service cannot be exported.')
+  if (service.isIgnored) return invalid('NotInMesh', 'The Service has the label consul.hashicorp.com/service-ignore.')
+  const affinity = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? DEFAULT_AFFINITY_SECONDS
+  const bare = ServiceExport.of({
+    Namespace: namespace,
+    Name: name,
+    CreatedAt: Math.floor(Date.parse(creationTimestamp) / 1000) || 0,
+    Headless: spec.clusterIP === 'None',
+    Ports: portsOf(spec.ports),
+    IPFamilies: spec.ipFamilies ?? ['IPv4'],
+    SessionAffinitySeconds: spec.sessionAffinity === 'ClientIP' ? affinity : 0,
+    InternalTrafficPolicy: spec.internalTrafficPolicy ?? '',
+    TrafficDistribution: spec.trafficDistribution ?? '',
+    Labels: object.spec?.exportedLabels ?? null,
+    Annotations: object.spec?.exportedAnnotations ?? null,
+  })
+  const problem = serviceExportProblem(bare)
+  if (problem !== undefined) return invalid('Invalid', `The Service cannot be exported: ${problem}.`)
+  const whole = { ...bare, ...endpointsOf(context.slicesOf(keyOf(object)), SERVICE_EXPORT_LIMITS.endpoints) }
+  // Hand-made EndpointSlices must not withdraw the export: its virtual IP works without endpoints.
+  return { object, record: serviceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
+}
+
+/** Plans all exports. At a limit, the newest ones are refused. */
+export function planExports(objects: readonly ServiceExportObject[], context: ExportContext): readonly ExportPlan[] {
+  const { exports: limit, exportsPerNamespace } = SERVICE_EXPORT_LIMITS
+  const counts = new Map<string, number>()
+  let total = 0
+  return objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${keyOf(each)}`)).map((object) => {
+    const plan = planExport(object, context)
+    if (plan.record === undefined) return plan
+    const count = counts.get(plan.record.Namespace) ?? 0
+    if (total < limit && count < exportsPerNamespace) {
+      counts.set(plan.record.Namespace, count + 1)
+      total++
+      return plan
+    }
+    const message = `A cluster can export ${limit} Services, and a namespace ${exportsPerNamespace}.`
+    return { object, refusal: [VALID, condition('Ready', false, 'Failed', message)] }
+  })
+}
+
+/** The same text for equal records, whether a list is empty or null. */
+export const textOf = (record: ServiceExport): string =>
+  Buffer.from(encode(ServiceExport, { ...record, Ports: record.Ports ?? [] })).toString('latin1')
+
+/** Whether two records differ at most in their endpoints. */
+export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined): boolean {
+  const withoutEndpoints = { Slices: null, EndpointsOmitted: false }
+  return b !== undefined && textOf({ ...a, ...withoutEndpoints }) === textOf({ ...b, ...withoutEndpoints })
+}
+
+const NOT_SHARED =
+  'Only this cluster imports the Service so far. If that lasts, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
+
+/**
+ * Returns a function that gives an export's conditions.
+ * @param servers - undefined while the servers are unreachable, which says nothing about what they have
+ */
+export function exportConditions(
+  servers: MultiClusterServices | undefined,
+): (plan: ExportPlan) => readonly Condition[] {
+  const stored = new Map(servers?.Exports?.map((each) => [exportIdOf(each), each]))
+  const imports = new Map(servers?.Imports?.map((each) => [exportIdOf(each), each]))
+  const [shared, partial] = [new Set(servers?.Shared), new Set(servers?.SharedWithoutEndpoints)]
+  return ({ object, record, refusal }) => {
+    if (record === undefined) return refusal
+    const id = exportIdOf(record)
+    const merged = imports.get(id)
+    if (merged === undefined || !hasSameProperties(record, stored.get(id))) {
+      const last = (type: string) => object.status?.conditions?.filter((each) => each.type === type) ?? []
+      const [ready] = servers === undefined ? last('Ready').filter(({ status }) => status === 'True') : []
+      const pending = condition('Ready', false, 'Pending', 'The Hanse servers have not stored the export yet.')
+      return [VALID, ready ?? pending, ...last('Conflict')]
+    }
+    const conflicts = merged.Conflicts ?? []
+    const omitted = partial.has(id)
+      ? ' Because of a size limit, its EndpointSlices and DNS records lack endpoints.'
+      : ''
+    return [
+      VALID,
+      shared.has(id)
+        ? condition('Ready', true, 'Exported', `The Service is exported to the federation.${omitted}`)
+        : condition('Ready', false, 'Pending', NOT_SHARED),
+      conflicts.length === 0
+        ? condition('Conflict', false, 'NoConflicts', 'All exports of the Service agree.')
+        : condition(
+            'Conflict',
+            true,
+            conflicts.map(({ Reason }) => Reason).join(','),
+            conflicts.map(({ Message }) => Message).join(' '),
+          ),
+    ]
+  }
+}

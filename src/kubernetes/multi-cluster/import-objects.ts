@@ -1,0 +1,105 @@
+/**
+ * Builds the ServiceImport and the EndpointSlices of an import, as JSON merge patches: null removes a field. No I/O.
+ */
+import { hash } from 'node:crypto'
+import type { ExportedPort, ServiceImport } from '#codec'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { IMPORTED_BY_LABEL, type ObjectWithConditions, withConditions } from './objects.ts'
+
+/** List the keys that the exports have set, so that the controller removes none that someone else has added. */
+const EXPORTED_KEYS = { labels: 'hanse/exported-labels', annotations: 'hanse/exported-annotations' } as const
+const MANAGED_BY = 'multi-cluster-services.hanse'
+
+/** The fields of an object that the controller sets. */
+export interface WantedObject {
+  readonly metadata: { readonly name: string; readonly namespace: string; readonly [field: string]: unknown }
+  readonly [field: string]: unknown
+}
+
+const portsOf = (ports: readonly ExportedPort[] | null, unnamed: object) =>
+  (ports ?? []).map(({ Name, Protocol, Port, AppProtocol }) => ({
+    ...(Name === '' ? unnamed : { name: Name }),
+    protocol: Protocol,
+    port: Port,
+    ...(AppProtocol === '' ? {} : { appProtocol: AppProtocol }),
+  }))
+
+/** @param owner - the value of IMPORTED_BY_LABEL */
+export function serviceImportOf(merged: ServiceImport, owner: string, live: KubeObject | undefined): WantedObject {
+  const exported = (field: keyof typeof EXPORTED_KEYS, values: ServiceImport['Labels']) => {
+    const before = live?.metadata.annotations?.[EXPORTED_KEYS[field]]?.split(',') ?? []
+    return { ...Object.fromEntries(before.map((key) => [key, null])), ...values }
+  }
+  const keysOf = (values: ServiceImport['Labels']) =>
+    Object.keys(values ?? {})
+      .sort()
+      .join() || null
+  const seconds = merged.SessionAffinitySeconds
+  return {
+    metadata: {
+      name: merged.Name,
+      namespace: merged.Namespace,
+      labels: { ...exported('labels', merged.Labels), [IMPORTED_BY_LABEL]: owner },
+      annotations: {
+        ...exported('annotations', merged.Annotations),
+        [EXPORTED_KEYS.labels]: keysOf(merged.Labels),
+        [EXPORTED_KEYS.annotations]: keysOf(merged.Annotations),
+      },
+    },
+    spec: {
+      type: merged.Headless ? 'Headless' : 'ClusterSetIP',
+      ports: portsOf(merged.Ports, {}),
+      ips: merged.Address === '' ? null : [merged.Address],
+      ipFamilies: merged.IPFamilies,
+      sessionAffinity: seconds > 0 ? 'ClientIP' : 'None',
+      sessionAffinityConfig: seconds > 0 ? { clientIP: { timeoutSeconds: seconds } } : null,
+      internalTrafficPolicy: merged.InternalTrafficPolicy || null,
+      trafficDistribution: merged.TrafficDistribution || null,
+    },
+  }
+}
+
+export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions, now: string): object {
+  const ready =
+    merged.Headless || merged.Address !== ''
+      ? { status: 'True', reason: 'Ready', message: 'The Service is imported.' }
+      : { status: 'False', reason: 'Pending', message: 'The Hanse servers have not allocated a virtual IP yet.' }
+  return {
+    endpointSliceObjects: 'Present',
+    clusters: [...new Set((merged.Sources ?? []).map(({ Cluster }) => Cluster))].sort().map((cluster) => ({ cluster })),
+    conditions: withConditions(live, ['Ready'], [{ type: 'Ready', ...ready }], now),
+  }
+}
+
+/** The slices lack the label `kubernetes.io/service-name`, so kube-proxy and cluster DNS ignore them. */
+export function slicesOf(
+  { Name, Namespace, Sources }: ServiceImport,
+  owner: string,
+  parent: { readonly resource: Resource; readonly uid: string },
+): readonly WantedObject[] {
+  const { group, version, kind } = parent.resource
+  return (Sources ?? []).flatMap(({ Datacenter, Cluster, Slices }) =>
+    (Slices ?? []).map(({ AddressType, Endpoints, Ports }, at) => ({
+      metadata: {
+        // The address type of a slice cannot change, so it is part of the name.
+        name: `${Name}-${hash('sha256', JSON.stringify([owner, Datacenter, AddressType, at])).slice(0, 16)}`,
+        namespace: Namespace,
+        labels: {
+          'multicluster.kubernetes.io/service-name': Name,
+          'multicluster.kubernetes.io/source-cluster': Cluster,
+          'endpointslice.kubernetes.io/managed-by': MANAGED_BY,
+          [IMPORTED_BY_LABEL]: owner,
+        },
+        ownerReferences: [{ apiVersion: `${group}/${version}`, kind, name: Name, uid: parent.uid }],
+      },
+      addressType: AddressType,
+      ports: Ports?.length ? portsOf(Ports, { name: '' }) : null,
+      endpoints: (Endpoints ?? []).map(({ Address, Hostname, Zone }) => ({
+        addresses: [Address],
+        conditions: { ready: true },
+        ...(Hostname === '' ? {} : { hostname: Hostname }),
+        ...(Zone === '' ? {} : { zone: Zone }),
+      })),
+    })),
+  )
+}

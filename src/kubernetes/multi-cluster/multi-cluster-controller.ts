@@ -1,0 +1,227 @@
+/**
+ * Publishes the cluster's ServiceExports, and writes their statuses, the ServiceImports and their EndpointSlices. Runs
+ * on the leader.
+ */
+import type { Timer } from '#base'
+import { type HttpClient, watchValues, watchWithRetry } from '#client'
+import type { MultiClusterServices, ServiceImport } from '#codec'
+import { clusterIdOf, exportIdOf } from '#mesh'
+import { DiscoveredInformer } from '../api/discovered-informer.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
+import { ENDPOINT_SLICES, keyOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
+import { EXPORT_CONDITION_TYPES, type ExportPlan, exportConditions, planExports } from './export-plan.ts'
+import { exportChanges, MULTI_CLUSTER_SERVICES, writeExports } from './export-writes.ts'
+import { importStatusOf, serviceImportOf, slicesOf } from './import-objects.ts'
+import { ObjectWriter, runAll } from './object-writer.ts'
+import {
+  type ExportableService,
+  IMPORTED_BY_LABEL,
+  MCS_VERSIONS,
+  type ObjectWithConditions,
+  SERVICE_EXPORTS,
+  SERVICE_IMPORTS,
+  type ServiceExportObject,
+  type SliceObject,
+  serviceKeyOf,
+  trimExportableService,
+  trimSlice,
+  withConditions,
+} from './objects.ts'
+
+/** Every datacenter receives each change, so changes of endpoints alone are published at most this often. */
+export const ENDPOINT_INTERVAL_MS = 2_000
+const RETRY = { minMs: 200, maxMs: 2_000 }
+
+export interface MultiClusterOptions {
+  readonly datacenter: string
+  readonly isInMesh: (namespace: string) => boolean
+  /** Returns a client of this datacenter's servers, once one can log in. */
+  readonly client: () => Promise<HttpClient>
+  /** Called when the exports may have to be reconciled. */
+  readonly onExportChange: () => void
+  readonly onImportChange: () => void
+}
+
+export class MultiClusterController {
+  readonly #options: MultiClusterOptions
+  readonly #dependencies: InformerDependencies
+  readonly #owner: string
+  readonly #writer: ObjectWriter
+  readonly #exports: DiscoveredInformer<ServiceExportObject>
+  readonly #imports: DiscoveredInformer<ObjectWithConditions>
+  readonly #services: Informer<ExportableService>
+  readonly #slices: Informer<SliceObject>
+  readonly #ownSlices: Informer<KubeObject>
+  readonly #namespaces: Informer<KubeObject>
+  /** What the servers have; undefined while that is not known. */
+  #servers: MultiClusterServices | undefined
+  #serverError: unknown
+  #writtenMs = Number.NEGATIVE_INFINITY
+  #delayed: Timer | undefined
+  /** The ServiceImports of other implementations that have been logged. */
+  #foreign: ReadonlySet<string> = new Set()
+
+  constructor(options: MultiClusterOptions, dependencies: InformerDependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+    this.#owner = clusterIdOf(options.datacenter)
+    this.#writer = new ObjectWriter(dependencies.api)
+    const { onExportChange, onImportChange: onChange, isInMesh } = options
+    const versions = MCS_VERSIONS
+    this.#exports = new DiscoveredInformer(
+      { resource: SERVICE_EXPORTS, versions, onChange: onExportChange },
+      dependencies,
+    )
+    this.#imports = new DiscoveredInformer({ resource: SERVICE_IMPORTS, versions, onChange }, dependencies)
+    // Most Services are not exported, and their changes start no run.
+    const exported = (serviceKey: (object: KubeObject) => string) => ({
+      filter: ({ metadata }: KubeObject) => isInMesh(metadata.namespace ?? ''),
+      onChange: () => {},
+      onObject: (...objects: (KubeObject | undefined)[]) => {
+        const keys = objects.flatMap((object) => (object ? [serviceKey(object).split('/')] : []))
+        if (keys.some(([namespace, name = '']) => this.#exports.get(name, namespace))) onExportChange()
+      },
+    })
+    this.#services = new Informer({ resource: SERVICES, trim: trimExportableService, ...exported(keyOf) }, dependencies)
+    this.#slices = new Informer(
+      { resource: ENDPOINT_SLICES, labelSelector: SERVICE_NAME_LABEL, trim: trimSlice, ...exported(serviceKeyOf) },
+      dependencies,
+    )
+    const labelSelector = `${IMPORTED_BY_LABEL}=${this.#owner}`
+    this.#ownSlices = new Informer({ resource: ENDPOINT_SLICES, labelSelector, onChange }, dependencies)
+    this.#namespaces = new Informer<KubeObject>(
+      {
+        resource: NAMESPACES,
+        filter: ({ metadata }) => isInMesh(metadata.name) && metadata.deletionTimestamp === undefined,
+        trim: ({ metadata }) => ({ metadata: { name: metadata.name } }),
+        onChange,
+      },
+      dependencies,
+    )
+    void this.#watchServers()
+  }
+
+  async #watchServers(): Promise<void> {
+    const { client, onExportChange, onImportChange } = this.#options
+    const dependencies = this.#dependencies
+    const update = (servers: MultiClusterServices | undefined, error?: unknown) => {
+      this.#servers = servers
+      this.#serverError = error
+      onExportChange()
+      onImportChange()
+    }
+    async function* open() {
+      yield* watchValues(await client(), MULTI_CLUSTER_SERVICES, {}, dependencies)
+    }
+    await watchWithRetry(open, {
+      ...dependencies,
+      retry: RETRY,
+      onValue: update,
+      onFailure: (error) => update(undefined, error),
+    })
+    this.#delayed?.cancel()
+  }
+
+  /**
+   * Publishes the exports and writes their statuses.
+   * @throws the first error of the servers or of Kubernetes, after all other writes
+   */
+  async reconcileExports(): Promise<void> {
+    await Promise.all([this.#exports.ready, this.#services.ready, this.#slices.ready])
+    const objects = this.#exports.all
+    const slices = Map.groupBy(objects.length === 0 ? [] : this.#slices.all, serviceKeyOf)
+    const plans = planExports(objects, {
+      isInMesh: this.#options.isInMesh,
+      serviceOf: (key) => this.#services.get(key.slice(key.indexOf('/') + 1), key.slice(0, key.indexOf('/'))),
+      slicesOf: (key) => slices.get(key) ?? [],
+    })
+    await runAll([() => this.#publish(plans), () => this.#writeStatuses(plans)])
+  }
+
+  async #publish(plans: readonly ExportPlan[]): Promise<void> {
+    if (this.#serverError !== undefined) throw this.#serverError
+    if (this.#servers === undefined) return
+    const { clock } = this.#dependencies
+    const changes = exportChanges(
+      this.#servers,
+      plans.flatMap(({ record }) => record ?? []),
+    )
+    if (!changes.isUrgent && changes.puts.length === 0) return
+    const waitMs = this.#writtenMs + ENDPOINT_INTERVAL_MS - clock.nowMs()
+    this.#delayed?.cancel()
+    if (!changes.isUrgent && waitMs > 0) {
+      this.#delayed = clock.after(waitMs, this.#options.onExportChange)
+      return
+    }
+    await writeExports(await this.#options.client(), changes)
+    this.#writtenMs = clock.nowMs()
+  }
+
+  async #writeStatuses(plans: readonly ExportPlan[]): Promise<void> {
+    const { resource } = this.#exports
+    if (resource === undefined) return
+    const conditionsOf = exportConditions(this.#servers)
+    const now = kubeTime(this.#dependencies.clock.wallMs())
+    await runAll(
+      plans.map((plan) => () => {
+        const conditions = withConditions(plan.object, EXPORT_CONDITION_TYPES, conditionsOf(plan), now)
+        return this.#writer.putStatus(resource, plan.object, { conditions })
+      }),
+    )
+  }
+
+  /**
+   * Writes the ServiceImports and their EndpointSlices.
+   * @throws the first error of Kubernetes, after all other writes
+   */
+  async reconcileImports(): Promise<void> {
+    await Promise.all([this.#imports.ready, this.#ownSlices.ready, this.#namespaces.ready])
+    const { resource } = this.#imports
+    // Servers that are unreachable, or have lost their data, do not know that an export has been withdrawn.
+    if (resource === undefined || !this.#servers?.Enabled) return
+    const live = new Map(this.#imports.all.map((object) => [keyOf(object), object]))
+    const isOwn = ({ metadata }: KubeObject) => metadata.labels?.[IMPORTED_BY_LABEL] === this.#owner
+    const { wanted = [], foreign = [] } = Object.groupBy(
+      (this.#servers.Imports ?? []).filter(({ Namespace }) => this.#namespaces.get(Namespace)),
+      (merged) => {
+        const object = live.get(exportIdOf(merged))
+        return object === undefined || isOwn(object) ? 'wanted' : 'foreign'
+      },
+    )
+    this.#reportForeign(foreign.map(exportIdOf))
+    const slices = wanted.flatMap((merged) => slicesOf(merged, this.#owner, { resource, uid: '' }))
+    await runAll([
+      ...wanted.map((merged) => () => this.#writeImport(resource, merged, live.get(exportIdOf(merged)))),
+      ...this.#writer.deletions(resource, [...live.values()].filter(isOwn), new Set(wanted.map(exportIdOf))),
+      ...this.#writer.deletions(ENDPOINT_SLICES, this.#ownSlices.all, new Set(slices.map(keyOf))),
+    ])
+  }
+
+  async #writeImport(
+    resource: Resource,
+    merged: ServiceImport,
+    cached: ObjectWithConditions | undefined,
+  ): Promise<void> {
+    const writer = this.#writer
+    if (cached?.metadata.deletionTimestamp !== undefined) return
+    const object = await writer.put(resource, serviceImportOf(merged, this.#owner, cached), cached)
+    if (object === undefined) return
+    const now = kubeTime(this.#dependencies.clock.wallMs())
+    await runAll([
+      () => writer.putStatus(resource, object, importStatusOf(merged, object, now)),
+      ...slicesOf(merged, this.#owner, { resource, uid: object.metadata.uid ?? '' }).map(
+        (slice) => () => writer.put(ENDPOINT_SLICES, slice, this.#ownSlices.get(slice.metadata.name, merged.Namespace)),
+      ),
+    ])
+  }
+
+  #reportForeign(keys: readonly string[]): void {
+    for (const serviceImport of keys.filter((key) => !this.#foreign.has(key))) {
+      const remedy = 'delete it, and the controller creates its own'
+      this.#dependencies.log.warn('left a ServiceImport unchanged that Hanse did not create', { serviceImport, remedy })
+    }
+    this.#foreign = new Set(keys)
+  }
+}
