@@ -426,6 +426,10 @@ connectInject:
       nodeSelector: null
       # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
+  zoneAwareRouting:
+    # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. PrioritizeByLocality needs this
+    # too. Lets the controller read nodes.
+    enabled: false
   multiClusterServices:
     # Implement the Multi-Cluster Services API (ServiceExport and ServiceImport). Install its CRDs first. Requires
     # global.enableConsulNamespaces.

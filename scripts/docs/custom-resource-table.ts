@@ -169,7 +169,8 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
         'policy.regions': ENTERPRISE,
         samenessGroup: ENTERPRISE,
       }),
-      'prioritizeByLocality.mode': ENTERPRISE,
+      'prioritizeByLocality.mode':
+        '`failover` makes callers prefer instances in their own zone, then in their own region. `none` turns that off. Overrides ProxyDefaults.',
       ...under('loadBalancer', {
         policy: '`round_robin` (default), `random`, `least_request`, `ring_hash` or `maglev`.',
         'ringHashConfig.minimumRingSize': 'The minimum ring size for `ring_hash`. Default 1024.',
@@ -258,7 +259,8 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
       }),
       'failoverPolicy.mode': NO_EFFECT,
       'failoverPolicy.regions': NO_EFFECT,
-      'prioritizeByLocality.mode': NO_EFFECT,
+      'prioritizeByLocality.mode':
+        '`failover` or `none`: the default for the same field of ServiceResolver. Any other value is ignored.',
     },
   },
   Mesh: {

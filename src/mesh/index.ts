@@ -144,6 +144,13 @@ export * from './proxy-config/inbound-ports.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { ALIAS_SOURCE_DESCRIPTION, intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
+export {
+  localityWarnings,
+  placeOf,
+  proximityOf,
+  rankedClusters,
+  withTrafficDistribution,
+} from './proxy-config/locality.ts'
 export { podHostName } from './proxy-config/pods.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'

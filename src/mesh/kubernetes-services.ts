@@ -51,6 +51,7 @@ export function kubernetesServiceProblem(record: KubernetesService): string | un
     (/[?*]/.test(record.Service) ? `Service ${quoted(record.Service)} contains "?" or "*"` : undefined) ??
     listProblem('ClusterIPs', record.ClusterIPs ?? [], clusterIps, clusterIpProblem) ??
     portsProblem(record.Ports ?? []) ??
+    (/^.{0,253}$/.test(record.TrafficDistribution) ? undefined : 'TrafficDistribution is too long') ??
     listProblem('Hosts', record.Hosts ?? [], hosts, (host) =>
       isHostName(host) ? undefined : 'is not a lowercase DNS label',
     )

@@ -21,6 +21,9 @@ import {
   ingressPlan,
   isMissingBackend,
   kubernetesGatewayPlan,
+  localityWarnings,
+  placeOf,
+  rankedClusters,
   resolveServiceConfig,
   routeTargetResolver,
   type UpstreamContext,
@@ -67,7 +70,13 @@ export class IngressWatch {
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
-    return { ...proxyConfig, Unsupported: [...proxyConfig.Unsupported, ...this.#upstreams.warnings] }
+    const { Clusters, Unsupported } = proxyConfig
+    const place = placeOf(node, proxy)
+    return {
+      ...proxyConfig,
+      Clusters: rankedClusters(Clusters, place),
+      Unsupported: [...Unsupported, ...this.#upstreams.warnings, ...localityWarnings(Clusters, place)],
+    }
   }
 
   /** Stops all watches. */

@@ -15,7 +15,10 @@ import {
   applicationId,
   type BuiltUpstream,
   exposesChecks,
+  localityWarnings,
+  placeOf,
   type ResolvedCluster,
+  rankedClusters,
   type SidecarConfig,
   sidecarClusters,
   sidecarConfigWithoutClusters,
@@ -60,7 +63,12 @@ export class SidecarWatch {
   /**
    * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
    */
-  async build({ node, service: proxy, additional: listed, warnings }: AuthorizedProxy): Promise<SidecarConfig> {
+  async build({
+    node,
+    service: proxy,
+    additional: listed,
+    warnings: ofProxy,
+  }: AuthorizedProxy): Promise<SidecarConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
     if (listed.length > 0) this.#additional ??= new AdditionalWatch(this.#factory)
     const [shared, additional] = await Promise.all([this.#sharedInputs(proxy).get(), this.#additional?.get(listed)])
@@ -73,6 +81,11 @@ export class SidecarWatch {
       this.#queries.build(context, node.Node),
     ])
     const upstreams = [...shared.upstreams, ...queries]
+    const unranked = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
+      sidecarClusters({ transparent, upstreams, collector }),
+    )
+    const place = placeOf(node, proxy)
+    const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
     const rules = this.#rules.get(
       [
         ...[said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
@@ -90,10 +103,7 @@ export class SidecarWatch {
         }
       },
     )
-    const Clusters = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
-      sidecarClusters({ transparent, upstreams, collector }),
-    )
-    return { ...rules, Clusters }
+    return { ...rules, Clusters: rankedClusters(unranked, place) }
   }
 
   /** Stops all watches. */

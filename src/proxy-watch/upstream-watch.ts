@@ -33,6 +33,7 @@ import {
   type UpstreamQuery,
   upstreamChain,
   upstreamOf,
+  withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ChainRef, WatchFactory } from './watch-factory.ts'
@@ -197,7 +198,11 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
-    return upstreamChain(entrySource(tx), isOptional || query.servicePort ? query : withServicePort(tx, query, here))
+    const compiled = upstreamChain(
+      entrySource(tx),
+      isOptional || query.servicePort ? query : withServicePort(tx, query, here),
+    )
+    return withTrafficDistribution(compiled, here, (service) => tx.kubernetesServices.ofService(service))
   } catch (error) {
     if (!isOptional) throw error
     return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })

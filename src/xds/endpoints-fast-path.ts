@@ -71,7 +71,7 @@ const replacements = new IdentityMemo<Replacements | undefined>()
 function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
   const withoutEndpoints = ({ Targets, ...cluster }: ResolvedCluster) => [
     cluster,
-    Targets.map(({ Endpoints: _, ...target }) => target),
+    Targets.map(({ Endpoints: _, Tiers: _tiers, ...target }) => target),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
   // Endpoints that Envoy resolves by DNS are inlined in the cluster.

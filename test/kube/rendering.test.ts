@@ -222,7 +222,13 @@ test("with injection by default, pods that opt out and unannotated pods in the r
 test('with all features enabled, the chart grants exactly the documented permissions', async () => {
   const enabled = { enabled: true }
   const apiGateway = { ...enabled, allNamespaces: true, meshRoutes: true }
-  const connectInject = { ...enabled, cni: enabled, apiGateway, multiClusterServices: enabled }
+  const connectInject = {
+    ...enabled,
+    cni: enabled,
+    apiGateway,
+    multiClusterServices: enabled,
+    zoneAwareRouting: enabled,
+  }
   const global = { enableConsulNamespaces: true }
   const objects = await render(
     primaryValues({ global, connectInject, ingressGateways: enabled, terminatingGateways: enabled }),

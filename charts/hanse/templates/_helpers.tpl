@@ -200,7 +200,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
     "multiClusterServices" (dict "enabled" $inject.multiClusterServices.enabled)
     "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
-      "enabled" $inject.enabled "byDefault" $inject.default
+      "enabled" $inject.enabled "byDefault" $inject.default "zoneAwareRouting" (and $inject.enabled $inject.zoneAwareRouting.enabled)
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces
       "qualifiedNames" (eq (include "hanse.qualifiedNames" .) "true") "nameMigration" (default "" $inject.consulNamespaces.migration)
       "transparentProxy" $inject.transparentProxy.defaultEnabled "overwriteProbes" $inject.transparentProxy.defaultOverwriteProbes

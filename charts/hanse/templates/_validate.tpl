@@ -174,7 +174,7 @@ defaults from the previously installed chart.
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},
-    "multiClusterServices": {"enabled": false},
+    "multiClusterServices": {"enabled": false}, "zoneAwareRouting": {"enabled": false},
     "apiGateway": {
       "enabled": false, "allNamespaces": false, "meshRoutes": false,
       "managedGatewayClass": {

@@ -29,6 +29,12 @@ rules:
     resources: [serviceaccounts]
     verbs: [list, watch]
   {{- end }}
+  {{- if $inject.zoneAwareRouting.enabled }}
+  # A node's topology labels give the locality of its pods.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list, watch]
+  {{- end }}
   # An Event on the pod reports why it is not registered.
   - apiGroups: [""]
     resources: [events]

@@ -58,6 +58,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     nodeName,
     nodeId: reader.string('node_id')?.toLowerCase(),
     nodeMeta: reader.stringMap('node_meta'),
+    locality: { region: reader.text('locality.region'), zone: reader.text('locality.zone') },
     dataDir: reader.text('data_dir'),
     dev,
     store: buildStore(reader, datacenter, dev),

@@ -45,7 +45,6 @@ export const IGNORED_CONSUL_KEYS: KeyTable = {
   cloud: knownSection(
     known('resource_id:s client_id:s client_secret:s hostname:s auth_url:s scada_address:s management_token:s'),
   ),
-  locality: knownSection(known('region:s zone:s')),
   peering: knownSection(known('enabled:b')),
   raft_boltdb: knownSection(known('no_freelist_sync:b NoFreelistSync:b')),
   raft_logstore: knownSection({

@@ -27,6 +27,10 @@ const IDENTITY_KEYS: KeyTable = {
   node_name: used('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
   node_id: used('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
   node_meta: used('string map', 'Node metadata'),
+  locality: section('Region and zone of the node, and of its services that have no `locality` of their own', {
+    region: used('string', 'Region'),
+    zone: used('string', 'Zone'),
+  }),
   data_dir: used('string', 'Directory for persistent state; required except with -dev'),
   server: used('bool', 'Run as a server (implied by `-dev`). Must be true, because Hanse has no client mode', {
     default: false,

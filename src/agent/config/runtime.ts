@@ -220,6 +220,8 @@ export interface RuntimeConfig {
   /** The configured node ID. If undefined, the agent generates an ID once and stores it in the data directory. */
   readonly nodeId: string | undefined
   readonly nodeMeta: Readonly<Record<string, string>>
+  /** Both fields are empty unless they are configured. */
+  readonly locality: { readonly region: string; readonly zone: string }
   /** The data directory. May be empty with -dev, in which case the agent uses a temporary directory. */
   readonly dataDir: string
   readonly dev: boolean

@@ -57,11 +57,13 @@ export async function seedEntries(
  */
 export function ownNodeOf(config: RuntimeConfig): OwnNode {
   const { nodeName: name, advertiseAddress: lan, advertiseAddressWan: wan } = config
+  const { region: Region, zone: Zone } = config.locality
   const family = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')
   return {
     name,
     address: lan,
     taggedAddresses: { lan, [`lan_${family(lan)}`]: lan, wan, [`wan_${family(wan)}`]: wan },
     meta: { 'consul-network-segment': '', 'consul-version': CONSUL_VERSION, ...config.nodeMeta },
+    ...(Region === '' && Zone === '' ? {} : { locality: { Region, Zone } }),
   }
 }

@@ -25,6 +25,7 @@ export interface OwnNode {
   readonly address: string
   readonly taggedAddresses: Readonly<Record<string, string>>
   readonly meta: Readonly<Record<string, string>>
+  readonly locality?: NonNullable<Node['Locality']>
 }
 
 function consulService(member: Member): NodeService | null {
@@ -75,6 +76,7 @@ export function registrationOf(member: Member, own: OwnNode, registered: Node | 
     Address: ours ? own.address : member.address,
     TaggedAddresses: ours ? own.taggedAddresses : null,
     NodeMeta: ours ? own.meta : null,
+    Locality: (ours && own.locality) || null,
     // Do not overwrite another node's tagged addresses and metadata, which the agent on that node maintains.
     SkipNodeUpdate: !ours && registered?.ID === id && registered.Address === member.address,
     Service: alive ? consulService(member) : null,
@@ -119,8 +121,8 @@ export function isRegistered(tx: ReadTx, request: RegisterRequest): boolean {
   const check = tx.checks.get(Node, SERF_HEALTH)
   if (!node || (Check && (check?.Status !== Check.Status || check.Output !== Check.Output))) return false
   if (!request.SkipNodeUpdate) {
-    const same = (key: 'ID' | 'Address' | 'TaggedAddresses') => isDeepStrictEqual(node[key], request[key])
-    if (!same('ID') || !same('Address') || !same('TaggedAddresses')) return false
+    const same = (key: 'ID' | 'Address' | 'TaggedAddresses' | 'Locality') => isDeepStrictEqual(node[key], request[key])
+    if (!same('ID') || !same('Address') || !same('TaggedAddresses') || !same('Locality')) return false
     if (!isDeepStrictEqual(node.Meta, request.NodeMeta)) return false
   }
   if (Service === null) return true

@@ -122,6 +122,7 @@ export function sidecarOf(
     Name: given.Name || `${definition.Name}-sidecar-proxy`,
     Tags: given.Tags?.length ? given.Tags : definition.Tags,
     Meta: Object.keys(given.Meta ?? {}).length > 0 ? given.Meta : definition.Meta,
+    Locality: given.Locality ?? definition.Locality,
     Address: address,
     Port: port,
     Proxy: {

@@ -3,7 +3,7 @@
  *
  * A Service's addresses and ports are stored apart from its instances, so that they stay routable without any pod.
  */
-import { bool, int, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
+import { bool, int, jsonOmitEmpty, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A TCP port of a Kubernetes Service. */
@@ -47,6 +47,8 @@ export const KubernetesService = struct('KubernetesService', {
   Hosts: list(string),
   /** Whether the Service has `sessionAffinity: ClientIP`. */
   SessionAffinity: bool,
+  /** The Service's `trafficDistribution`; empty unless zone-aware routing is enabled. */
+  TrafficDistribution: jsonOmitEmpty(wireOmitEmpty(string)),
 })
 export type KubernetesService = ReturnType<typeof KubernetesService.of>
 

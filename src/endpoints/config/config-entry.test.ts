@@ -170,6 +170,22 @@ test('ListAll returns only the requested kinds, and the legacy kinds if none are
   assert.deepEqual(await kinds(null), ['proxy-defaults', 'service-defaults'])
 })
 
+test('a Consul secondary gets resolvers without PrioritizeByLocality', async () => {
+  const plain = ServiceResolver.of({ Name: 'api', ConnectTimeout: 1e9 })
+  const listed = async (NamespaceWildcards: boolean) => {
+    const args = ConfigEntryListAllRequest.of({ Kinds: ['service-resolver'], NamespaceWildcards })
+    return { ...(await dc1.endpoints.call(configEntry.listAll, args)).Entries[0], ModifyIndex: 0 }
+  }
+  await apply(dc1, plain)
+  const before = await listed(false)
+  await apply(dc1, { ...plain, PrioritizeByLocality: { Mode: 'failover' } })
+  assert.deepEqual(await listed(false), before)
+  assert.deepEqual(
+    { ...(await listed(true)), Hash: 0 },
+    { ...before, PrioritizeByLocality: { Mode: 'failover' }, Hash: 0 },
+  )
+})
+
 test('a blocking query for one entry wakes only for that entry, including its deletion', async () => {
   await apply(dc1, web())
   const ask = (MinQueryIndex: number) =>

@@ -166,6 +166,12 @@ export const list = readOperation({
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries ?? [], Filter) }),
 })
 
+/** Consul's community edition rejects a resolver with this field, so such a client must not have to store one. */
+function withoutLocality(entry: ConfigEntry): ConfigEntry {
+  if (entry.Kind !== 'service-resolver' || entry.PrioritizeByLocality === null) return entry
+  return normalizeAndHashEntry({ ...entry, PrioritizeByLocality: null })
+}
+
 /**
  * Lists the entries of the kinds that the client supports. A client cannot decode the response at all if it contains
  * even one entry of an unknown kind.
@@ -178,7 +184,7 @@ export const listAll = readOperation({
   query: (tx, { Kinds, NamespaceWildcards }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
     const all = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
-    const Entries = NamespaceWildcards ? all : entriesWithoutNamespaceDestinations(all)
+    const Entries = NamespaceWildcards ? all : entriesWithoutNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
   filter(reply, permissions) {

@@ -313,7 +313,13 @@ class Leader {
     const onChange = () => task.trigger()
     const { settings } = this.#options
     const release = podRegistrationSettingsOf(settings, () => this.#tasks.management())
-    const pods = new PodRegistrations(settings.injection, this.#tasks.dependencies, onChange, release)
+    const pods = new PodRegistrations(
+      settings.injection,
+      this.#tasks.dependencies,
+      onChange,
+      release,
+      this.#tasks.nodes,
+    )
     const task = this.#tasks.start('injected pods in the catalog', CATALOG_RESYNC_MS, async () => {
       await this.#tasks.localAclReady.promise
       try {

@@ -8,9 +8,10 @@
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
-import { FAST_STATS_TAGS_CONFIG, POD_MANAGED_BY, POD_UID_META } from '#mesh'
+import { FAST_STATS_TAGS_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
 import { isReady, type Pod, type Service } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
+import type { NodeLocalities, NodeLocality } from '../registration/node-localities.ts'
 import { serviceAddress, wanAddress } from './gateway-addresses.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
@@ -31,6 +32,7 @@ export interface GatewayInstance {
   readonly lan: HostPort
   readonly wan: HostPort
   readonly ready: boolean
+  readonly locality?: NodeLocality | undefined
   /** Set if the instance lets the pod's token act as the gateway (docs/decisions/0018-pod-identity.md). */
   readonly pod?: { readonly namespace: string; readonly name: string; readonly uid: string }
 }
@@ -83,6 +85,10 @@ export function edgeGatewayInstances(
     return { ...instance, id: `${namespace}:${instance.id}`, pod: { namespace, name: instance.id, uid } }
   })
 }
+
+/** Adds the locality of each instance's node. */
+export const withLocalities = (instances: readonly GatewayInstance[], nodes: NodeLocalities | undefined) =>
+  instances.map((each) => ({ ...each, locality: nodes?.of(each.node.slice(0, -POD_NODE_SUFFIX.length)) }))
 
 /**
  * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod still counts as ready while
@@ -172,11 +178,15 @@ const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
  * needed.
  */
-const versionOf = ({ lan, wan, ready, pod }: GatewayInstance): string =>
-  `${formatHostPort(lan.host, lan.port)} ${formatHostPort(wan.host, wan.port)} ${ready ? 'passing' : 'critical'}${pod ? ` ${pod.uid}` : ''}`
+const versionOf = ({ lan, wan, ready, pod, locality }: GatewayInstance): string =>
+  [
+    ...[formatHostPort(lan.host, lan.port), formatHostPort(wan.host, wan.port), ready ? 'passing' : 'critical'],
+    ...(pod ? [pod.uid] : []),
+    ...(locality ? [`${locality.Region}/${locality.Zone}`] : []),
+  ].join(' ')
 
 function registration({ kind, name, hasFastStatsTags }: GatewayService, instance: GatewayInstance): object {
-  const { node, nodeAddress, id, lan, wan, ready, pod } = instance
+  const { node, nodeAddress, id, lan, wan, ready, pod, locality } = instance
   const addressOf = ({ host, port }: HostPort) => ({ Address: host, Port: port })
   return {
     Node: node,
@@ -188,6 +198,7 @@ function registration({ kind, name, hasFastStatsTags }: GatewayService, instance
       Service: name,
       ...addressOf(lan),
       TaggedAddresses: { lan: addressOf(lan), wan: addressOf(wan) },
+      ...(locality && { Locality: locality }),
       ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),

@@ -18,6 +18,7 @@ import {
   type GatewayInstance,
   gatewayInstances,
   reconcileGatewayInstances,
+  withLocalities,
 } from './gateway-catalog.ts'
 import type { WantedGateway } from './gateway-workloads.ts'
 import { Latch } from './latch.ts'
@@ -156,8 +157,10 @@ export class GatewayTasks {
     const onChange = () => task.trigger()
     const pods = new Informer<Pod>({ resource: PODS, ...query, onChange }, this.#tasks.dependencies)
     const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
+    const { nodes } = this.#tasks
+    nodes?.onChange(onChange)
     const task = this.#tasks.start('edge gateways in the catalog', 30 * SECOND_MS, async () => {
-      await Promise.all([pods.ready, services.ready, this.#tasks.localAclReady.promise])
+      await Promise.all([pods.ready, services.ready, nodes?.ready, this.#tasks.localAclReady.promise])
       const problems: unknown[] = []
       for (const gateway of this.edgeGateways) {
         const place = gateway.placement ?? { namespace, shortName: gateway.name }
@@ -165,7 +168,10 @@ export class GatewayTasks {
           ({ metadata }) => metadata.namespace === place.namespace && metadata.labels?.['gateway'] === place.shortName,
         )
         const service = services.get(`${prefix}-${place.shortName}`, place.namespace)
-        const instances = edgeGatewayInstances(gateway, own, service, gateway.placement !== undefined)
+        const instances = withLocalities(
+          edgeGatewayInstances(gateway, own, service, gateway.placement !== undefined),
+          nodes,
+        )
         // A failure for one gateway must not block the others.
         await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances).catch((error: unknown) =>
           problems.push(error),

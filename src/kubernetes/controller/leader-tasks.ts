@@ -2,12 +2,14 @@
  * Starts the leader's reconcile tasks and holds their shared context: settings, server clients, Secrets and ACL
  * readiness.
  */
+
 import { messageOf } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { managementTokenKey, secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteFlatNameTokens, deleteOrphanedTokens, podExists } from '../injection/pod-tokens.ts'
+import { NodeLocalities } from '../registration/node-localities.ts'
 import { APPLICATION_AUTH_METHOD, bindsAccountNames } from './acl-objects.ts'
 import type { EntryDatacenters } from './config-entries.ts'
 import { reportTaskEvent } from './events.ts'
@@ -35,6 +37,8 @@ export class LeaderTasks {
    */
   readonly localAclReady: Latch
   readonly globalAclReady: Latch
+  /** Undefined without zone-aware routing, because only then may the controller read nodes. */
+  readonly nodes: NodeLocalities | undefined
   readonly #all: Reconciler[] = []
   #onAccessLost: (() => void) | undefined
   #accessLostMs = Number.NEGATIVE_INFINITY
@@ -46,6 +50,7 @@ export class LeaderTasks {
     this.names = secretNames(settings)
     this.servers = new ServerClients(settings, this.names, secrets, dependencies.signal)
     this.primary = new KnownPrimary(settings, dependencies)
+    this.nodes = settings.injection.zoneAwareRouting ? new NodeLocalities(dependencies) : undefined
     this.localAclReady = new Latch(dependencies.signal)
     this.globalAclReady = new Latch(dependencies.signal)
   }

@@ -21,6 +21,8 @@ export const InjectionSettings = struct('InjectionSettings', {
    * steps, services and config entries exist under both names. Callers use the flat names in `prepare`.
    */
   nameMigration: string,
+  /** Whether pods are registered with their node's locality, and `trafficDistribution` applies. */
+  zoneAwareRouting: bool,
   transparentProxy: bool,
   overwriteProbes: bool,
   redirectIPv6: bool,

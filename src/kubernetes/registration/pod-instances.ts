@@ -21,6 +21,7 @@ import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodOptions, podOptions } from '../injection/pod-options.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
+import type { NodeLocality } from './node-localities.ts'
 import { isRegistrable, type PlannedInstance, type PodPlan, planPod } from './pod-plan.ts'
 import { isHeadless, ServiceIndex } from './service-index.ts'
 import { namespacePortName } from './service-ports.ts'
@@ -54,6 +55,7 @@ export interface RegistrationContext {
   isShared(name: string): boolean
   /** Whether only endpoints outside the mesh can serve the Service now. */
   isServedOutside(service: SelectingService): boolean
+  localityOf?(node: string): NodeLocality | undefined
 }
 
 /**
@@ -99,16 +101,19 @@ export function registrationsOf(plan: PodPlan, context: RegistrationContext): re
     const owner = { node: nodeOf(pod), namespace, pod: name, uid, index: planned.index, additional }
     return { ...planned, pod, isNamespaced, options, id: context.idOf(owner, planned.shortName) }
   })
+  const Locality = context.localityOf?.(pod.spec.nodeName ?? '')
+  const placed = Locality ? { Locality } : {}
   return instances.flatMap((instance) => {
     const { id, name, port, index } = instance
     const TaggedAddresses = taggedAddressesOf(instance, context)
     const additional = instances.filter((other) => other.isAdditional && other.index === index)
     return [
-      registration({ ID: id, Service: name, Port: port, TaggedAddresses }, instance),
+      registration({ ID: id, Service: name, Port: port, TaggedAddresses, ...placed }, instance),
       registration(
         {
           ...{ Kind: 'connect-proxy', ID: id + SIDECAR_SUFFIX, Service: name + SIDECAR_SUFFIX },
           ...{ Port: SIDECAR_PORTS.public + index, TaggedAddresses, Proxy: proxyOf(instance, additional, context) },
+          ...placed,
         },
         instance,
       ),

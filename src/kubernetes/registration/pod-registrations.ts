@@ -12,6 +12,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { ClusterModel, type ServiceNamespaces } from './cluster-model.ts'
 import { LoginPermissions } from './login-permissions.ts'
+import type { NodeLocalities } from './node-localities.ts'
 import { DEFAULT_RELEASE, type PodRegistrationSettings } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
 import { registrationsOf } from './pod-instances.ts'
@@ -52,6 +53,9 @@ export class PodRegistrations {
   /** The pods (by UID) and Services (by `namespace/name`) whose desired state is not known to be on the servers. */
   readonly #pendingPods = new Set<string>()
   readonly #pendingServices = new Set<string>()
+  /** Undefined without zone-aware routing. */
+  readonly #nodes: NodeLocalities | undefined
+  readonly #relabeledNodes = new Set<string>()
   /** Undefined without ACLs. */
   #permissions: LoginPermissions | undefined
   #readMs: number | undefined
@@ -64,7 +68,13 @@ export class PodRegistrations {
     dependencies: InformerDependencies,
     onChange: () => void,
     release = DEFAULT_RELEASE,
+    nodes?: NodeLocalities,
   ) {
+    this.#nodes = nodes
+    nodes?.onChange((node) => {
+      this.#relabeledNodes.add(node)
+      onChange()
+    })
     this.#settings = settings
     this.#release = release
     this.#dependencies = dependencies
@@ -92,6 +102,7 @@ export class PodRegistrations {
     const accounts = { ...inMesh, resource: SERVICE_ACCOUNTS, trim: trimServiceAccount, onObject: model.onAccount }
     this.#informers = [
       this.#pods,
+      ...(nodes ? [nodes] : []),
       new Informer({ ...inMesh, resource: SERVICES, trim: trimService, onObject: model.onService }, dependencies),
       new Informer(
         { ...inMesh, resource: ENDPOINT_SLICES, trim: trimEndpointSlice, onObject: model.onSlice },
@@ -182,6 +193,10 @@ export class PodRegistrations {
     })
     this.#isPlanned = true
     for (const uid of pods) this.#pendingPods.add(uid)
+    for (const { metadata, spec } of this.#relabeledNodes.size > 0 ? this.#pods.all : []) {
+      if (this.#relabeledNodes.has(spec.nodeName ?? '')) this.#pendingPods.add(metadata.uid ?? '')
+    }
+    this.#relabeledNodes.clear()
     for (const key of services) {
       this.#pendingServices.add(key)
       this.#serviceEvents.set(key, model.services.get(key)?.metadata, model.outcomeOf(key).problem)
@@ -211,7 +226,8 @@ export class PodRegistrations {
   async #writePods(client: HttpClient): Promise<Error | undefined> {
     const model = this.#model
     const { isShared, isServedOutside } = model
-    const context = { settings: this.#settings, idOf: this.#catalog.ids.idOf, isShared, isServedOutside }
+    const localityOf = (node: string) => this.#nodes?.of(node)
+    const context = { settings: this.#settings, idOf: this.#catalog.ids.idOf, isShared, isServedOutside, localityOf }
     const pending = this.#pendingPods
     const uids = [...pending]
     const report = (uid: string, error?: Error) =>

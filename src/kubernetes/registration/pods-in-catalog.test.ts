@@ -16,6 +16,7 @@ import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTION_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
+import { NodeLocalities } from './node-localities.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
 
@@ -52,7 +53,10 @@ interface PodExtras {
 }
 
 /** Creates a fake cluster and a controller that syncs its pods to a server's catalog. */
-async function cluster(context: TestContext, { hasAcl = false, qualifiedNames = false, acls = RELEASE.acls } = {}) {
+async function cluster(
+  context: TestContext,
+  { hasAcl = false, qualifiedNames = false, acls = RELEASE.acls, zoneAwareRouting = false } = {},
+) {
   const kube = await KubeServer.start(context)
   const server = await (await testServers(context, { bootstrap_expect: 1, ...(hasAcl ? ACL : {}) })).start('s1')
   const client = new HttpClient({ address: server.client.address, ...(hasAcl ? { token: MANAGEMENT } : {}) })
@@ -64,12 +68,20 @@ async function cluster(context: TestContext, { hasAcl = false, qualifiedNames = 
     client.close()
   })
   const clock = new ManualClock(0, systemClock.wallMs())
+  const dependencies = { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal }
   const start = () =>
     new PodRegistrations(
-      InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'], qualifiedNames }),
-      { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
+      InjectionSettings.of({
+        enabled: true,
+        allowNamespaces: ['*'],
+        denyNamespaces: ['outside'],
+        qualifiedNames,
+        zoneAwareRouting,
+      }),
+      dependencies,
       () => {},
       podRegistrationSettingsOf({ ...RELEASE, acls: { ...acls, manage: hasAcl } }, () => client),
+      zoneAwareRouting ? new NodeLocalities(dependencies) : undefined,
     )
   let pods = start()
   await eventually('the server is ready', () => pods.reconcile(client))
@@ -365,3 +377,22 @@ test(
     await expectRecords('web 10.2.0.1 80>ns-a* AnyPort', 'web 10.2.0.1 80>ns-b* AnyPort')
   },
 )
+
+for (const zoneAwareRouting of [true, false]) {
+  test(`localities and trafficDistribution follow the cluster: ${zoneAwareRouting}`, limit, async (context) => {
+    const { put, keep, client } = await cluster(context, { qualifiedNames: true, zoneAwareRouting })
+    put('pods', testPod('shop/api-1'))
+    put('services', testService('shop/api', undefined, { trafficDistribution: 'PreferSameZone' }))
+    for (const Zone of ['a', 'b']) {
+      const labels = { 'topology.kubernetes.io/region': 'eu', 'topology.kubernetes.io/zone': Zone }
+      put('nodes', { metadata: { name: 'n1', uid: 'n1', labels } })
+      await eventually('the servers have them', async () => {
+        await keep()
+        const [sidecar] = await client.get(healthOf('shop_api-sidecar-proxy'))
+        const [record] = await client.get(RECORDS)
+        const expected = zoneAwareRouting ? [{ Region: 'eu', Zone }, 'PreferSameZone'] : [null, '']
+        assert.deepEqual([sidecar?.Service?.Locality, record?.TrafficDistribution], expected)
+      })
+    }
+  })
+}

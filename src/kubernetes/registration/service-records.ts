@@ -85,7 +85,7 @@ export function serviceOutcome(service: SelectingService, context: RecordContext
   const usesOther = !hasReady(preferred) && (hasReady(other) || (preferred.length === 0 && other.length > 0))
   const isFlatOwner = prefersFlat !== usesOther
 
-  const { clusterIP, clusterIPs, sessionAffinity } = service.spec ?? {}
+  const { clusterIP, clusterIPs, sessionAffinity, trafficDistribution = '' } = service.spec ?? {}
   const addresses = isServedOutside || isHeadless(service) ? [] : (clusterIPs ?? (clusterIP ? [clusterIP] : []))
   const recordOf = (isFlat: boolean, Service: string, own: readonly Member[]) =>
     KubernetesService.of({
@@ -93,6 +93,7 @@ export function serviceOutcome(service: SelectingService, context: RecordContext
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
       DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
       SessionAffinity: sessionAffinity === 'ClientIP',
+      TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
       ...(isFlat ? flatFields(service, own, flatBefore) : qualifiedFields(service, own)),
     })
   const candidates = [

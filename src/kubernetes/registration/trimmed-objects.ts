@@ -45,6 +45,7 @@ export interface SelectingService extends KubeObject {
     readonly ports?: readonly ServicePortSpec[]
     readonly publishNotReadyAddresses?: boolean
     readonly sessionAffinity?: string
+    readonly trafficDistribution?: string
   }
 }
 
@@ -106,7 +107,7 @@ export const trimService = ({ metadata, spec = {} }: SelectingService): Selectin
   },
   spec: pick(spec, [
     ...(['type', 'clusterIP', 'clusterIPs', 'selector', 'ports'] as const),
-    ...(['publishNotReadyAddresses', 'sessionAffinity'] as const),
+    ...(['publishNotReadyAddresses', 'sessionAffinity', 'trafficDistribution'] as const),
   ]),
 })
 

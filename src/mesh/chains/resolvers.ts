@@ -11,6 +11,7 @@ import {
   ResolverSubset,
   type ServiceResolver,
 } from '#codec'
+import { LOCALITY_MODES } from '../entries/resolver.ts'
 import { serviceSni, type TargetName, targetId } from '../names.ts'
 import type { ChainContext } from './context.ts'
 
@@ -126,6 +127,7 @@ export class ChainResolvers {
     const mode = defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || ''
     const sni = name.peer === '' ? serviceSni(request.trustDomain, name) : ''
     const external = name.peer === '' ? (defaults?.ExternalSNI ?? '') : ''
+    const Mode = entry?.PrioritizeByLocality?.Mode || everyone?.PrioritizeByLocality?.Mode || ''
     this.targets.set(
       id,
       DiscoveryTarget.of({
@@ -142,6 +144,8 @@ export class ChainResolvers {
         MeshGateway: MeshGatewayMode.of({ Mode: external === '' ? this.#context.meshGatewayMode(mode) : '' }),
         Subset: entry?.Subsets?.[name.subset] ?? ResolverSubset.of(),
         ...(defaults === undefined ? {} : { TransparentProxy: defaults.TransparentProxy }),
+        // Earlier releases stored any mode in proxy-defaults.
+        PrioritizeByLocality: LOCALITY_MODES.includes(Mode) ? { Mode } : null,
         External: external !== '',
         SNI: external === '' ? sni : external,
         Name: sni === '' ? '' : `${this.#prefixOf(name)}${sni}`,
@@ -190,6 +194,7 @@ function isEmptyResolver(entry: ServiceResolver): boolean {
     Object.keys(entry.Failover ?? {}).length === 0 &&
     entry.ConnectTimeout === 0 &&
     entry.RequestTimeout === 0 &&
+    entry.PrioritizeByLocality === null &&
     entry.LoadBalancer === null
   )
 }

@@ -5,6 +5,8 @@ import { formatDuration, HanseError } from '#base'
 import { checkFilterSyntax, type LoadBalancer, type ResolverFailover, type ServiceResolver } from '#codec'
 import type { EntryKind } from './kind.ts'
 
+/** The values of `PrioritizeByLocality.Mode`. */
+export const LOCALITY_MODES: readonly string[] = ['none', 'failover']
 const SUBSET_NAME = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/
 const MAX_SUBSET_CHARACTERS = 63
 const SUBSET_RULE = `must be ${MAX_SUBSET_CHARACTERS} characters or fewer, begin or end with lower case alphanumeric characters, and contain lower case alphanumeric characters or '-' in between`
@@ -25,7 +27,10 @@ function* resolverProblems(entry: ServiceResolver): Generator<string> {
   }
   // Only ConnectTimeout must not be negative. A negative RequestTimeout is valid and disables the timeout.
   if (entry.ConnectTimeout < 0) yield `Bad ConnectTimeout '${formatDuration(entry.ConnectTimeout)}', must be >= 0`
-  if (entry.PrioritizeByLocality !== null) yield 'Setting PrioritizeByLocality requires Consul Enterprise'
+  const mode = entry.PrioritizeByLocality?.Mode ?? ''
+  if (mode !== '' && !LOCALITY_MODES.includes(mode)) {
+    yield `Bad PrioritizeByLocality.Mode ${quoted(mode)}, must be "none" or "failover"`
+  }
   if (entry.LoadBalancer !== null) yield* balancerProblems(entry.LoadBalancer)
 }
 

@@ -9,6 +9,7 @@ import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from
 import { serviceSpiffeId } from '../names.ts'
 import { clusterSetPolicyOf } from './cluster-set.ts'
 import { type EndpointSources, endpointsOf, meshGatewayModeOf } from './endpoints.ts'
+import { proximityOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
 const NS_PER_MS = 1e6
@@ -66,7 +67,9 @@ function clusterOf(
   const ClusterSet = clusterSetPolicyOf(node)
   if (ClusterSet) {
     const Targets = targets.map((target) => {
-      const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, target, trustDomain, sources)
+      // Envoy would give each priority of a balanced member the member's whole share of the calls.
+      const own = ClusterSet === 'balanced' && targets.length > 1 ? { ...target, PrioritizeByLocality: null } : target
+      const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
       return { ...resolved, ConnectTimeoutMs, Endpoints: resolved.Endpoints.filter(({ Healthy }) => Healthy) }
     })
     return { Name: clusterName(chain, node), ConnectTimeoutMs, Targets, ClusterSet }
@@ -88,6 +91,7 @@ function resolveTarget(
   trustDomain: string,
   sources: TargetSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
+  const Prefers = proximityOf(target, sources.datacenter)
   return {
     Name,
     TargetID: target.ID,
@@ -98,6 +102,7 @@ function resolveTarget(
     Gateway: meshGatewayModeOf(target, sources.datacenter),
     Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],
     Pending: sources.isPending?.(target) ?? false,
+    ...(Prefers && { Prefers }),
   }
 }
 

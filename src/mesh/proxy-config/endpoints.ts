@@ -7,6 +7,7 @@ import { isIP } from 'node:net'
 import { ChunkedMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { portProblem } from '../entries/field-checks.ts'
+import { placeOf, proximityOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
 /**
@@ -34,11 +35,15 @@ export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): 
   const away = target.Datacenter !== sources.datacenter
   if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
   if (gateway === 'remote') return instanceEndpoints(sources.gateways(target.Datacenter), 'wan', false)
-  return instanceEndpoints(sources.instances(target), away ? 'wan' : 'plain', target.Subset.OnlyPassing)
+  const side = away ? 'wan' : proximityOf(target, sources.datacenter) ? 'placed' : 'plain'
+  return instanceEndpoints(sources.instances(target), side, target.Subset.OnlyPassing)
 }
 
-/** Selects an instance's address: the service address, or the `lan` or `wan` tagged address. */
-type AddressKind = 'plain' | 'lan' | 'wan'
+/**
+ * Selects an instance's address: the service address, or the `lan` or `wan` tagged address. `placed` is the service
+ * address together with the instance's place.
+ */
+type AddressKind = 'plain' | 'placed' | 'lan' | 'wan'
 
 /**
  * Memoizes the conversion of instances to endpoints. Instances are immutable, and an update typically replaces one
@@ -52,7 +57,10 @@ function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<Che
       let endpoint = known.get(instance)
       if (endpoint === undefined) {
         const address = addressOf(instance, side)
-        endpoint = address === undefined ? null : Object.freeze({ ...address, ...health(instance, onlyPassing) })
+        const { Node, Service } = instance
+        const place = side === 'placed' && Node && Service ? { Place: Object.freeze(placeOf(Node, Service)) } : {}
+        endpoint =
+          address === undefined ? null : Object.freeze({ ...address, ...health(instance, onlyPassing), ...place })
         known.set(instance, endpoint)
       }
       return endpoint ?? []
@@ -62,6 +70,7 @@ function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<Che
 
 const bySide = (onlyPassing: boolean) => ({
   plain: endpointCache('plain', onlyPassing),
+  placed: endpointCache('placed', onlyPassing),
   lan: endpointCache('lan', onlyPassing),
   wan: endpointCache('wan', onlyPassing),
 })
@@ -81,7 +90,7 @@ export const instanceEndpoints = (
 function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
   if (Node === null || Service === null) return undefined
   const own = { Address: Service.Address || Node.Address, Port: Service.Port }
-  const tagged = side === 'plain' ? undefined : Service.TaggedAddresses?.[side]
+  const tagged = side === 'plain' || side === 'placed' ? undefined : Service.TaggedAddresses?.[side]
   const nodes = side === 'wan' && Service.Address === '' ? Node.TaggedAddresses?.['wan'] : undefined
   const chosen = tagged?.Address
     ? { Address: tagged.Address, Port: tagged.Port || own.Port }

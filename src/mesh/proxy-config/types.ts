@@ -350,6 +350,20 @@ export interface ResolvedTarget {
    * endpoints and the SPIFFE IDs that it expects from those endpoints.
    */
   readonly Pending: boolean
+  /** Set if callers prefer the endpoints in their own zone, or on their own node. */
+  readonly Prefers?: Proximity
+  /** `Endpoints` grouped by their distance from the proxy, nearest first. A group may be empty. */
+  readonly Tiers?: readonly (readonly ResolvedEndpoint[])[]
+}
+
+/** What a caller prefers to share with an endpoint. */
+export type Proximity = 'zone' | 'node'
+
+/** Where an instance runs. The region and the zone are empty if they are unknown. */
+export interface Place {
+  readonly Node: string
+  readonly Region: string
+  readonly Zone: string
 }
 
 /** An instance of the target, or a mesh gateway through which the target is reached. */
@@ -358,6 +372,8 @@ export interface ResolvedEndpoint {
   readonly Port: number
   readonly Healthy: boolean
   readonly Weight: number
+  /** Set only in a target with `Prefers`. */
+  readonly Place?: Place
 }
 
 /** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */

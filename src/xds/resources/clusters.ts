@@ -6,7 +6,7 @@ import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import { exporterSettings, exporterShare, memberOrder, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
-import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
+import { clusterDiscoverySettings, edsResourcesOf, withPriorities } from './discovery.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
 import { isRemote, targetOutlierDetection } from './outlier-detection.ts'
@@ -110,9 +110,11 @@ function targetCluster(
 ): Cluster {
   const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
   const thresholds = { ...upstreamLimits(upstream), ...(isRemote(Datacenter, target) ? RETRY_BUDGET : {}) }
+  const discovery = clusterDiscoverySettings(Name, Endpoints)
   return {
     name: Name,
-    ...clusterDiscoverySettings(Name, Endpoints),
+    ...discovery,
+    ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
     connect_timeout: seconds(ConnectTimeoutMs),
     ...loadBalancingConfig(balancer),
     circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
@@ -136,13 +138,16 @@ export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clu
  */
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
+const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssignment =>
+  Tiers ? { ...withPriorities(assignment, Tiers), ...NO_SPILLOVER } : assignment
+
 const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
   endpointsCache.get([cluster], () =>
     cluster.Targets.flatMap((target) => {
-      const own = edsResourcesOf(target.Name, target.Endpoints)
+      const own = edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target))
       return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
     }),
   )

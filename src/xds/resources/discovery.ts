@@ -86,6 +86,15 @@ function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.
 
 const lbEndpoints = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
 
+/** Turns the tiers of a target into priorities. Envoy uses a priority when the ones before it have no usable endpoint. */
+export const withPriorities = (
+  assignment: LoadAssignment,
+  tiers: readonly (readonly ResolvedEndpoint[])[],
+): LoadAssignment => ({
+  ...assignment,
+  endpoints: tiers.map((tier, priority) => ({ priority, lb_endpoints: lbEndpoints.get(tier) })),
+})
+
 function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
   const lb_endpoints = lbEndpoints.get(endpoints)
   return { cluster_name: name, ...(lb_endpoints.length === 0 ? {} : { endpoints: [{ lb_endpoints }] }) }

@@ -1,0 +1,123 @@
+/**
+ * Zone-aware routing: ranks the endpoints of a target by their distance from the caller.
+ *
+ * All proxies share a chain's clusters, which therefore know only where each endpoint is. The ranking is a separate
+ * step, whose result the proxies of one zone share.
+ */
+import type { CompiledDiscoveryChain, DiscoveryTarget, KubernetesService, Node, NodeService } from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import type { Place, Proximity, ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from './types.ts'
+
+/** The modes of a chain's targets. Config entries can set only `failover`; the others come from Kubernetes Services. */
+const PROXIMITY_OF_MODE: ReadonlyMap<string, Proximity> = new Map([
+  ['failover', 'zone'],
+  ['PreferClose', 'zone'],
+  ['PreferSameZone', 'zone'],
+  ['PreferSameNode', 'node'],
+])
+
+/** Returns what the callers of a target prefer to share with its instances. Only the local datacenter is ranked. */
+export const proximityOf = (target: DiscoveryTarget, here: string): Proximity | undefined =>
+  target.Datacenter === here ? PROXIMITY_OF_MODE.get(target.PrioritizeByLocality?.Mode ?? '') : undefined
+
+/** Returns where an instance runs. Without a locality of its own, it has that of its node. */
+export function placeOf(node: Node, service: NodeService): Place {
+  const { Region = '', Zone = '' } = service.Locality ?? node.Locality ?? {}
+  return { Node: node.Node, Region, Zone }
+}
+
+/**
+ * Applies the `trafficDistribution` of Kubernetes Services to the local targets for which no config entry sets a mode.
+ *
+ * @param recordsOf - returns the Kubernetes Services that lead to a mesh service
+ */
+export function withTrafficDistribution(
+  chain: CompiledDiscoveryChain,
+  here: string,
+  recordsOf: (service: string) => readonly KubernetesService[],
+): CompiledDiscoveryChain {
+  const changed = Object.entries(chain.Targets ?? {}).flatMap(([id, target]) => {
+    if (target?.Datacenter !== here || target.PrioritizeByLocality !== null) return []
+    const Mode = distributionOf(recordsOf(target.Service))
+    return PROXIMITY_OF_MODE.has(Mode) ? [[id, { ...target, PrioritizeByLocality: { Mode } }] as const] : []
+  })
+  return changed.length === 0 ? chain : { ...chain, Targets: { ...chain.Targets, ...Object.fromEntries(changed) } }
+}
+
+/** Without namespaces, several Services may lead to one mesh service. They share its clusters, so they must agree. */
+function distributionOf(records: readonly KubernetesService[]): string {
+  const own = records.filter(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
+  const [first = '', ...others] = (own.length > 0 ? own : records).map((each) => each.TrafficDistribution)
+  return others.every((each) => each === first) ? first : ''
+}
+
+type Clusters = readonly ResolvedCluster[]
+
+/** The ranked versions of a shared value, by the caller's zone, and also by its node if that matters. */
+class Variants<T extends object> {
+  readonly #known = new WeakMap<T, { readonly prefers: ReadonlySet<Proximity>; readonly made: Map<string, T> }>()
+  readonly #targetsOf: (value: T) => readonly ResolvedTarget[]
+  readonly #rank: (value: T, caller: Place) => T
+
+  constructor(targetsOf: (value: T) => readonly ResolvedTarget[], rank: (value: T, caller: Place) => T) {
+    this.#targetsOf = targetsOf
+    this.#rank = rank
+  }
+
+  #entryOf(value: T) {
+    const entry = this.#known.get(value) ?? {
+      prefers: new Set(this.#targetsOf(value).flatMap(({ Prefers }) => Prefers ?? [])),
+      made: new Map<string, T>(),
+    }
+    this.#known.set(value, entry)
+    return entry
+  }
+
+  prefers(value: T, proximity: Proximity): boolean {
+    return this.#entryOf(value).prefers.has(proximity)
+  }
+
+  get(value: T, caller: Place): T {
+    const { prefers, made } = this.#entryOf(value)
+    if (prefers.size === 0) return value
+    const key = JSON.stringify([caller.Region, caller.Zone, prefers.has('node') ? caller.Node : ''])
+    if (!made.has(key)) made.set(key, frozen(this.#rank(value, caller)))
+    return made.get(key)!
+  }
+}
+
+const clusterVariants = new Variants<ResolvedCluster>(
+  ({ Targets }) => Targets,
+  (cluster, caller) => ({ ...cluster, Targets: cluster.Targets.map((target) => rankedTarget(target, caller)) }),
+)
+const listVariants = new Variants<Clusters>(
+  (clusters) => clusters.flatMap(({ Targets }) => Targets),
+  (clusters, caller) => clusters.map((cluster) => clusterVariants.get(cluster, caller)),
+)
+
+/** Returns the clusters with their endpoints ranked for a caller. Memoized; the input itself if none asks for that. */
+export const rankedClusters = (clusters: Clusters, caller: Place): Clusters => listVariants.get(clusters, caller)
+
+/** Returns a warning if an upstream asks for zone-aware routing, but the caller's zone is unknown. */
+export const localityWarnings = (clusters: Clusters, { Region, Zone }: Place): readonly string[] =>
+  Region === '' && Zone === '' && listVariants.prefers(clusters, 'zone')
+    ? ['zone-aware routing: the registration has no locality']
+    : []
+
+/** An empty tier is kept, so that an endpoint's priority does not depend on the other endpoints. */
+function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: Place): ResolvedTarget {
+  if (target.Prefers === undefined) return target
+  const tests: ((place: Place) => boolean)[] = []
+  if (target.Prefers === 'node') tests.push((place) => place.Node === Node)
+  // Some clouds use the same zone names in every region.
+  if (Zone !== '') tests.push((place) => place.Zone === Zone && place.Region === Region)
+  if (Region !== '') tests.push((place) => place.Region === Region)
+  if (tests.length === 0) return target
+  tests.push(() => true)
+  const Tiers = tests.map((): ResolvedEndpoint[] => [])
+  for (const endpoint of target.Endpoints) {
+    const { Place: place } = endpoint
+    Tiers.at(place ? tests.findIndex((isNear) => isNear(place)) : -1)!.push(endpoint)
+  }
+  return { ...target, Tiers }
+}
