@@ -8,6 +8,7 @@ import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
+import { foreignClassFindings } from './gateway-api-check.ts'
 import { listGatewayApi } from './gateway-api-objects.ts'
 
 interface Conditioned {
@@ -59,7 +60,11 @@ export async function apiGatewayFindings(
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
   const classes = (objects.get('GatewayClass') ?? []).filter(({ spec }) => spec?.controllerName === CONTROLLER_NAME)
-  const classNames = [apiGateways.className, ...classes.map(({ metadata }) => metadata.name)]
+  const foreign = foreignClassFindings(apiGateways.className, objects.get('GatewayClass') ?? [])
+  const classNames = [
+    ...(foreign.length > 0 ? [] : [apiGateways.className]),
+    ...classes.map(({ metadata }) => metadata.name),
+  ]
   const gateways = (objects.get('Gateway') ?? []).filter(({ spec }) =>
     classNames.includes(spec?.gatewayClassName ?? ''),
   )
@@ -70,6 +75,7 @@ export async function apiGatewayFindings(
   return [
     ...missingFindings(KINDS.filter((kind) => objects.get(kind) === undefined)),
     ...unreadable,
+    ...foreign,
     ...classes.flatMap(({ metadata, status }) => findingsOf(`GatewayClass ${metadata.name}`, status?.conditions)),
     ...gateways.flatMap(gatewayFindings),
     ...listenerSets.flatMap((each) => listenerFindings('ListenerSet', each)),

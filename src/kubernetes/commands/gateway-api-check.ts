@@ -3,6 +3,7 @@
  * prevents an installation, so the findings are warnings.
  */
 import { messageOf } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import type { GatewayClass } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
@@ -21,7 +22,7 @@ export async function checkGatewayApi(
   if (!settings.apiGateways.enabled) return []
   try {
     const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
-    if (classes !== undefined) return foreignClassFindings(settings, classes)
+    if (classes !== undefined) return foreignClassFindings(settings.apiGateways.className, classes)
     const hint = 'install them now or later: https://gateway-api.sigs.k8s.io/guides/'
     return [{ level: 'warning', what, text: 'the CRDs are not installed, and API gateways wait for them', hint }]
   } catch (error) {
@@ -30,9 +31,12 @@ export async function checkGatewayApi(
 }
 
 /** Reports that another controller has the name of the release's GatewayClass. */
-function foreignClassFindings({ apiGateways }: Settings, classes: readonly GatewayClass[]): readonly Finding[] {
-  const controller = classes.find(({ metadata }) => metadata.name === apiGateways.className)?.spec.controllerName
+export function foreignClassFindings(
+  className: string,
+  classes: readonly (KubeObject & { readonly spec?: { readonly controllerName?: string } })[],
+): readonly Finding[] {
+  const controller = classes.find(({ metadata }) => metadata.name === className)?.spec?.controllerName
   if (controller === undefined || controller === CONTROLLER_NAME) return []
-  const text = `GatewayClass "${apiGateways.className}" belongs to the controller ${controller}, which keeps its Gateways`
+  const text = `GatewayClass "${className}" belongs to the controller ${controller}, which keeps its Gateways`
   return [{ level: 'warning', what, text, hint: 'choose another name with connectInject.apiGateway.className' }]
 }
