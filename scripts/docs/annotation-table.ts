@@ -201,6 +201,10 @@ export const WRITTEN: PlacedAnnotations = {
     'MutatingWebhookConfiguration',
     '`"true"` once the controller has bootstrapped ACLs during the first installation.',
   ],
+  'hanse/gateway-uid': [
+    'The pods of a Gateway that runs in its own namespace',
+    'The UID of the Gateway, so that the pods of a deleted Gateway do not count for a new one with the same name.',
+  ],
   'hanse/content': [
     'The objects that run a Gateway, such as its Deployment',
     'A hash of the desired object, to detect when it needs an update.',
