@@ -24,7 +24,7 @@ export class DefaultGatewayClass {
     this.#classes = new DiscoveredInformer({ resource: GATEWAY_CLASSES, fieldSelector, onChange }, dependencies)
   }
 
-  /** Creates the class if its CRD exists. An existing class of that name is never changed, whoever made it. */
+  /** Creates the class if its CRD exists. The controller never changes an existing class of that name. */
   async reconcile(): Promise<void> {
     const { api, log } = this.#dependencies
     const { name: prefix, release, apiGateways } = this.#settings
