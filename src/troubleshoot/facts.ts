@@ -11,8 +11,7 @@ import type {
   ProxiesReply,
 } from '#codec'
 import type { CallRequest } from '#mesh'
-import type { PortRoutes } from './routes/gather-routes.ts'
-import type { RoutedCall } from './routes/routed-call.ts'
+import type { PortRoutes, RoutedCall } from './routes/route-facts.ts'
 
 /** A query's result, or its error. */
 export type Fetched<T> =

@@ -11,20 +11,10 @@ import type {
   EntryOf,
   RouteDestination,
 } from '#codec'
+import type { ExplainedLine } from '../explained-line.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeMatch } from './describe-match.ts'
 import { type ChainFacts, entryKey } from './gather-chain.ts'
-
-/** One line of the explanation tree. The lines that follow at a greater depth are this line's children. */
-export interface ExplainedLine {
-  readonly Depth: number
-  readonly Text: string
-  /**
-   * Where the behavior is configured: a config entry such as `service-router/api`, or the source service's upstream
-   * settings. Empty for default behavior.
-   */
-  readonly Source: string
-}
 
 /** An explanation of how traffic to a service is routed. */
 export interface ExplainedChain {

@@ -17,7 +17,8 @@ import { configEntry, discoveryChain, health } from '#endpoints'
 import type { UpstreamQuery } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
-import { gatherRoutes, type RouteFacts } from '../routes/gather-routes.ts'
+import { gatherRoutes } from '../routes/gather-routes.ts'
+import type { RouteFacts } from '../routes/route-facts.ts'
 import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 
 /** The source and destination services. An empty `source` means any service. */

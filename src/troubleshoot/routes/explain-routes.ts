@@ -4,8 +4,8 @@
 import { formatDuration } from '#base'
 import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
 import type { TableFilters, TableRoute } from '#mesh'
-import type { ExplainedLine } from '../chain/explain-chain.ts'
-import type { PortRoutes, RouteFacts, RouteList } from './gather-routes.ts'
+import type { ExplainedLine } from '../explained-line.ts'
+import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 const NS_PER_MS = 1e6
 

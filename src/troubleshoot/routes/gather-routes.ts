@@ -2,45 +2,12 @@
  * Fetches the Gateway API routes that apply to calls to a service, and compiles them as a proxy does.
  */
 import { foldCase } from '#base'
-import {
-  ConfigEntryQuery,
-  DCSpecificRequest,
-  type GatewayTarget,
-  type KubernetesRoute,
-  type NodeService,
-  type ServiceParent,
-} from '#codec'
+import { ConfigEntryQuery, DCSpecificRequest, type GatewayTarget, type KubernetesRoute, type NodeService } from '#codec'
 import { catalog, configEntry } from '#endpoints'
-import { callerNamespaceOf, compileRoutes, OVERRIDING_KINDS, routedPorts, type TableRoute } from '#mesh'
+import { callerNamespaceOf, compileRoutes, OVERRIDING_KINDS, routedPorts } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, valueOr } from '../facts.ts'
-
-/** Routes in match order, and their valid targets by the `Upstream` that refers to them. */
-export interface RouteList {
-  readonly routes: readonly TableRoute[]
-  readonly targets: ReadonlyMap<string, GatewayTarget>
-}
-
-/** The routes on one port of a Service or ServiceImport. */
-export interface PortRoutes extends RouteList {
-  readonly parent: ServiceParent
-  /** Whether this is the main port of a Service. */
-  readonly isMain: boolean
-  /** The config entry that takes precedence, such as `service-router/api`; empty if the routes apply. */
-  readonly overriddenBy: string
-}
-
-/** The routes on one listener of a gateway that have the same hostnames. */
-export interface ListenerRoutes extends RouteList {
-  readonly listener: string
-  readonly hostnames: readonly string[]
-}
-
-/** The routes of a service, and those that it serves if it is a gateway. */
-export interface RouteFacts {
-  readonly ports: readonly PortRoutes[]
-  readonly listeners: readonly ListenerRoutes[]
-}
+import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 /**
  * Returns no routes if the token lacks `mesh:read`, or if the datacenter runs a release without routes.

@@ -1,21 +1,12 @@
 /**
  * Finds the rule that a call to a Service's main port matches, and diagnoses that step. Pure.
  */
-import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
-import { type CallRequest, isFullRegexMatch, routeHeaderValues, type TableRoute } from '#mesh'
+import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
+import { type CallRequest, isFullRegexMatch, routeHeaderValues } from '#mesh'
 import type { CallQuery } from '../facts.ts'
 import { broken, type Hop, shellWord, warning, works } from '../hop.ts'
 import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
-import type { PortRoutes } from './gather-routes.ts'
-
-/** A call that routes apply to. */
-export interface RoutedCall {
-  readonly port: PortRoutes
-  /** Undefined if no rule matches. */
-  readonly rule: TableRoute | undefined
-  /** The rule's valid backends, the largest weight first. A redirect has none. */
-  readonly backends: readonly GatewayTarget[]
-}
+import type { PortRoutes, RoutedCall } from './route-facts.ts'
 
 /** Returns undefined unless routes apply to the main port. */
 export function routedCall(ports: readonly PortRoutes[], request: CallRequest): RoutedCall | undefined {
