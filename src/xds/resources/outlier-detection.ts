@@ -67,6 +67,12 @@ const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
   ...(healthyCount(endpoints) > 1 ? { consecutive_local_origin_failure: 1 } : {}),
 })
 
+/**
+ * Envoy retries only in the nearest zone that has a usable instance, so it must be able to eject a whole zone. The limit
+ * also applies to 5xx responses, which must not push all calls onto a few instances.
+ */
+const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? { max_ejection_percent: ALL / 2 } : {})
+
 /** Whether a target is in a different datacenter than the proxy. */
 export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
@@ -88,15 +94,19 @@ export function targetOutlierDetection(
     if (index >= lastUsable) {
       return remote && !isConfigured
         ? gatewayOutlierDetection(Endpoints)
-        : leavingOneHealthyEndpoint(Endpoints, configured)
+        : leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
     }
     // If the user configured both a passive health check and failover, 5xx responses should trigger failover too.
     if (isConfigured)
-      return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ALWAYS_EJECT_ONE_HOST, ...configured }
+      return {
+        ...(remote ? { max_ejection_percent: ALL } : zoneEjection(target)),
+        ...ALWAYS_EJECT_ONE_HOST,
+        ...configured,
+      }
     if (remote) return EJECT_UNREACHABLE_DATACENTER
     // Envoy has a single ejection limit for connection failures and 5xx responses, and 5xx responses alone must not
     // start a failover.
-    return healthyCount(Endpoints) > 1 ? instanceOutlierDetection(Endpoints) : EJECT_UNREACHABLE
+    return healthyCount(Endpoints) > 1 ? leavingOneHealthyEndpoint(Endpoints, zoneEjection(target)) : EJECT_UNREACHABLE
   })
 }
 
@@ -105,7 +115,7 @@ export function targetOutlierDetection(
  * the upstream's configuration.
  */
 export const outlierDetectionInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
-  Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
+  Targets.map(({ Endpoints, Tiers }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints), Tiers ? 1 : 0])
 
 /** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */
 const ALWAYS_EJECT_ONE_HOST: OutlierDetection = { always_eject_one_host: true }
