@@ -1,6 +1,6 @@
 /**
- * Zone-aware routing through real Envoys: two sidecars of one service and an ingress gateway, each in another place,
- * call instances in several zones and regions.
+ * Zone-aware routing through real proxies: two Envoy sidecars of one service and an ingress gateway, each in another
+ * place, call instances in several zones and regions. A built-in sidecar must behave like the Envoy in its zone.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -27,11 +27,12 @@ const PLACES = {
 type Name = keyof typeof PLACES
 /** The callers, by their node. The one on `far` is the gateway. */
 const CALLERS = ['a1', 'b1', 'far'] as const
+const BUILT_IN = 'built-in'
 const ALL = 'a1 a2 b1 far'
 
 const bed = new TestBed()
 const instances = new Map<string, Server>()
-const ports = new Map<Name, number>()
+const ports = new Map<string, number>()
 let datacenter: Datacenter
 
 const put = (path: string, body: object) => datacenter.client.expect('PUT', path, { body })
@@ -49,7 +50,7 @@ async function setHealth(Status: string, ...nodes: readonly Name[]): Promise<voi
   }
 }
 
-async function responders(caller: Name): Promise<string> {
+async function responders(caller: string): Promise<string> {
   const seen = new Set<string>()
   for (let sent = 0; sent < 12; sent++) {
     const options = { host: LOOPBACK, port: ports.get(caller), agent: false, headers: { host: 'api.test' } }
@@ -59,14 +60,16 @@ async function responders(caller: Name): Promise<string> {
   return [...seen].sort().join(' ')
 }
 
-/** Waits until each caller reaches exactly the given instances. */
-const expect = (...expected: readonly string[]) =>
-  eventually('the callers reach their instances', async () =>
-    assert.deepEqual(await Promise.all(CALLERS.map(responders)), expected),
+/** Waits until each caller reaches exactly the given instances. The built-in sidecar is in the zone of `a1`. */
+const expect = (a1: string, b1: string, far: string, builtIn = a1) =>
+  Promise.all(
+    Object.entries({ a1, b1, far, [BUILT_IN]: builtIn }).map(([caller, expected]) =>
+      eventually(`${caller} reaches ${expected}`, async () => assert.equal(await responders(caller), expected)),
+    ),
   )
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(12)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(14)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
@@ -78,7 +81,11 @@ before(async () => {
     await once(instance.listen(0, LOOPBACK), 'listening')
   }
   await setHealth('passing', 'a1', 'a2', 'b1', 'far')
-  for (const node of CALLERS) ports.set(node, free.pop()!)
+  for (const caller of [...CALLERS, BUILT_IN]) ports.set(caller, free.pop()!)
+  const proxy = { Upstreams: [{ DestinationName: 'api', LocalBindPort: ports.get(BUILT_IN) }] }
+  const Connect = { SidecarService: { Port: free.pop(), Proxy: proxy } }
+  await put('/v1/agent/service/register', { Name: BUILT_IN, Port: 1, Locality: PLACES.a1, Connect })
+  datacenter.startSidecar(BUILT_IN)
   for (const node of ['a1', 'b1'] as const) {
     const Upstreams = [{ DestinationName: 'api', LocalBindPort: ports.get(node) }]
     const sidecar = { DestinationServiceName: 'web', LocalServicePort: 1, Upstreams }
@@ -113,6 +120,8 @@ test('callers ignore localities until a resolver asks, then fail over from zone 
 })
 
 test('the other zones come before a failover target', async () => {
+  // Nothing listens on this port, so a call that fails over too early fails.
+  await register('b1', { Service: 'spare', Port: 1, Connect: { Native: true } })
   await resolver('failover', { Failover: { '*': { Service: 'spare' } } })
   await setHealth('critical', 'b1')
   await expect('a1 a2', 'a1 a2', 'far')
@@ -130,21 +139,23 @@ test('a resolver overrides proxy-defaults, and an unknown mode is rejected', asy
 })
 
 test("a Service's trafficDistribution applies unless a config entry sets a mode", async () => {
+  const service = { Namespace: 'default', Service: 'api' }
+  const headless = { ...service, ID: 'default/peers', Name: 'peers' }
   const publish = (TrafficDistribution: string) =>
     put('/v1/internal/kubernetes-services', {
-      Put: [{ ID: 'default/api', Namespace: 'default', Name: 'api', Service: 'api', TrafficDistribution }],
+      Put: [{ ...service, ID: 'default/api', Name: 'api', ClusterIPs: ['10.96.0.1'], TrafficDistribution }, headless],
     })
   await publish('PreferSameNode')
-  await expect('a1', 'b1', 'far')
+  await expect('a1', 'b1', 'far', 'a1 a2')
   await publish('PreferClose')
   await expect('a1 a2', 'b1', 'far')
   await resolver('none')
   await expect(ALL, ALL, ALL)
 })
 
-test('an unreachable instance is ejected before its health check fails, and the next zone takes over', async () => {
+test('unreachable instances are ejected before their health checks fail, and the next zone takes over', async () => {
   await resolver('failover')
   await expect('a1 a2', 'b1', 'far')
-  instances.get('b1')!.close().closeAllConnections()
-  await expect('a1 a2', 'a1 a2', 'far')
+  for (const node of ['a1', 'a2']) instances.get(node)!.close().closeAllConnections()
+  await expect('b1', 'b1', 'far')
 })

@@ -68,7 +68,8 @@ function withTrustedEndpoints(cluster: ResolvedCluster, policy: ProxyIssuerPolic
   const isTrusted = ({ Datacenter }: ResolvedTarget) => isTrustedDatacenter(policy, Datacenter)
   if (cluster.Targets.every(isTrusted)) return cluster
   return clusters.get([cluster, policy], () => {
-    const Targets = cluster.Targets.map((each) => (isTrusted(each) ? each : { ...each, Endpoints: [], Pending: false }))
+    const emptied = ({ Tiers: _, ...target }: ResolvedTarget) => ({ ...target, Endpoints: [], Pending: false })
+    const Targets = cluster.Targets.map((each) => (isTrusted(each) ? each : emptied(each)))
     return frozen({ ...cluster, Targets })
   })
 }

@@ -38,17 +38,22 @@ export function withTrafficDistribution(
 ): CompiledDiscoveryChain {
   const changed = Object.entries(chain.Targets ?? {}).flatMap(([id, target]) => {
     if (target?.Datacenter !== here || target.PrioritizeByLocality !== null) return []
-    const Mode = distributionOf(recordsOf(target.Service))
+    const Mode = trafficDistributionOf(recordsOf(target.Service))
     return PROXIMITY_OF_MODE.has(Mode) ? [[id, { ...target, PrioritizeByLocality: { Mode } }] as const] : []
   })
   return changed.length === 0 ? chain : { ...chain, Targets: { ...chain.Targets, ...Object.fromEntries(changed) } }
 }
 
-/** Without namespaces, several Services may lead to one mesh service. They share its clusters, so they must agree. */
-function distributionOf(records: readonly KubernetesService[]): string {
+/**
+ * Returns the `trafficDistribution` that applies to a mesh service; empty if none does. With flat names, several
+ * Services may lead to it. They share its clusters, so they must agree, except for headless ones, where the field has no
+ * meaning.
+ */
+function trafficDistributionOf(records: readonly KubernetesService[]): string {
   const own = records.filter(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
-  const [first = '', ...others] = (own.length > 0 ? own : records).map((each) => each.TrafficDistribution)
-  return others.every((each) => each === first) ? first : ''
+  const deciding = own.length > 0 ? own : records.filter(({ ClusterIPs }) => ClusterIPs?.length)
+  const [first = '', ...others] = deciding.map((each) => each.TrafficDistribution)
+  return others.every((each) => PROXIMITY_OF_MODE.get(each) === PROXIMITY_OF_MODE.get(first)) ? first : ''
 }
 
 type Clusters = readonly ResolvedCluster[]
@@ -103,6 +108,18 @@ export const localityWarnings = (clusters: Clusters, { Region, Zone }: Place): r
   Region === '' && Zone === '' && listVariants.prefers(clusters, 'zone')
     ? ['zone-aware routing: the registration has no locality']
     : []
+
+/**
+ * Makes each tier a target of its own. The built-in sidecar of every release then fails over between zones as it does
+ * between targets.
+ */
+export const withTiersAsTargets = (cluster: ResolvedCluster): ResolvedCluster => ({
+  ...cluster,
+  Targets: cluster.Targets.flatMap(
+    ({ Tiers, ...target }) =>
+      Tiers?.map((Endpoints, at) => ({ ...target, Name: `tier~${at}~${target.Name}`, Endpoints })) ?? target,
+  ),
+})
 
 /** An empty tier is kept, so that an endpoint's priority does not depend on the other endpoints. */
 function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: Place): ResolvedTarget {

@@ -29,16 +29,6 @@ function routed(Destination: object, change: Partial<SidecarConfig['Upstreams'][
   }
 }
 
-test('zone-aware routing is reported for the targets that an Envoy would rank', () => {
-  const reported = (Datacenter: string, Mode: string) => {
-    const Targets = { api: { Datacenter, PrioritizeByLocality: { Mode } } }
-    const Chain = CompiledDiscoveryChain.fromJson({ Targets }, '', { unknownKeys: 'refuse' })
-    return unsupportedSettings(routed({}, { Chain }))
-  }
-  assert.deepEqual(reported(plain.Datacenter, 'failover'), ['upstream "api": zone-aware routing'])
-  assert.deepEqual([...reported(plain.Datacenter, 'none'), ...reported('elsewhere', 'failover')], [])
-})
-
 test('unsupportedSettings() lists exactly the settings that the sidecar does not implement', () => {
   const Config = { protocol: 'http', local_request_timeout_ms: 5, envoy_public_listener_json: '{}' }
   assert.deepEqual(unsupportedSettings({ ...plain, Config, Unsupported: ['AccessLogs'] }), [

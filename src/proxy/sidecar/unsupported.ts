@@ -3,7 +3,7 @@
  * log and by `hanse connect proxy -check`, because users would assume that a silently ignored setting is in effect.
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
-import { KNOWN_RETRY_CONDITIONS, proximityOf, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import { KNOWN_RETRY_CONDITIONS, type ResolvedUpstream, type SidecarConfig } from '#mesh'
 import { isModifiableHeader } from './headers.ts'
 
 /**
@@ -45,15 +45,12 @@ export function unsupportedSettings(proxyConfig: SidecarConfig): readonly string
     ...(Public.Permissive ? ['MutualTLSMode permissive'] : []),
     ...Object.keys(Config).filter((key) => !SUPPORTED.has(key)),
     ...Upstreams.flatMap((upstream) =>
-      [...new Set(unsupportedOfUpstream(upstream, proxyConfig.Datacenter))].map(
-        (setting) => `upstream "${upstream.ID}": ${setting}`,
-      ),
+      [...new Set(unsupportedOfUpstream(upstream))].map((setting) => `upstream "${upstream.ID}": ${setting}`),
     ),
   ]
 }
 
-function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: ResolvedUpstream, here: string): string[] {
-  const isZoneAware = Object.values(Chain.Targets ?? {}).some((target) => target && proximityOf(target, here))
+function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: ResolvedUpstream): string[] {
   const nodes = Object.values(Chain.Nodes ?? {}).filter((node) => node !== null)
   const policies = nodes.map(({ LoadBalancer }) => LoadBalancer?.Policy ?? '')
   const routes = nodes.flatMap(({ Routes }) => (Routes ?? []).flatMap((route) => route?.Definition ?? []))
@@ -63,7 +60,6 @@ function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: ResolvedUpst
     ...Object.keys(Config).filter((key) => !SUPPORTED_FOR_UPSTREAMS.has(key)),
     ...(Limits.MaxPendingRequests > 0 ? ['MaxPendingRequests'] : []),
     ...((Chain.EnvoyExtensions ?? []).length > 0 ? ['EnvoyExtensions'] : []),
-    ...(isZoneAware ? ['zone-aware routing'] : []),
     ...policies.filter((policy) => !POLICIES.has(policy)).map((policy) => `load balancing by ${policy}`),
     ...routes.flatMap((route) => unsupportedOfRoute(route, Protocol)),
     ...changes.flatMap((each) => [each?.RequestHeaders, each?.ResponseHeaders].flatMap(unsupportedOfHeaders)),
