@@ -23,10 +23,8 @@ export class ServiceParents {
   /** The parents in the last plan: their records by key, and their mesh services. */
   #records = new Map<string, ReturnType<typeof summaryOf>>()
   #services = new Set<string>()
-  /** The kinds of the overriding entries, by case-folded service name. */
+  /** The kind of the overriding entry, or '', for each case-folded service that readEntries() last ran for. */
   #entries: ReadonlyMap<string, string> = new Map()
-  /** The mesh services that readEntries() last ran for. */
-  #read: ReadonlySet<string> = new Set()
 
   /** @returns whether the records of a parent have changed since the last plan */
   setRecords(recordsOf: RecordLookup): boolean {
@@ -54,10 +52,10 @@ export class ServiceParents {
 
   /** Whether the last plan has a parent that readEntries() has not run for. */
   get hasNewParents(): boolean {
-    return [...this.#services].some((service) => !this.#read.has(service))
+    return [...this.#services].some((service) => !this.#entries.has(service))
   }
 
-  /** @returns whether the entries of a parent have changed */
+  /** @returns whether the entries of a parent have changed, or were not known before */
   async readEntries(client: HttpClient): Promise<boolean> {
     const services = this.#services
     const lists = await Promise.all(
@@ -67,8 +65,8 @@ export class ServiceParents {
       }),
     )
     const before = this.#entries
-    this.#entries = new Map(lists.reverse().flat())
-    this.#read = services
+    const kinds = new Map(lists.reverse().flat())
+    this.#entries = new Map([...services].map((service) => [service, kinds.get(service) ?? '']))
     return [...this.#services].some((service) => before.get(service) !== this.#entries.get(service))
   }
 }

@@ -31,6 +31,8 @@ export interface ServiceAttachment {
   readonly accepted?: Condition
   /** The namespaces whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
   readonly grantless?: readonly string[]
+  /** Whether `accepted` depends on config entries that have not been read yet. */
+  readonly isPending?: boolean
 }
 
 export interface RouteObjects extends BackendObjects, EntryContext, PolicyObjects {
@@ -60,7 +62,7 @@ export interface RoutePlan {
   /** Undefined unless a parent serves the route. */
   readonly record?: KubernetesRoute | undefined
   readonly entry?: ConfigEntry | undefined
-  /** Whether the conditions depend on a backend that the mesh has not been asked about yet. */
+  /** Whether the conditions depend on a backend or a parent that the mesh has not been asked about yet. */
   readonly isPending?: boolean
 }
 
@@ -131,7 +133,12 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
       ...ignoredFieldsConditions(translated.ignored),
     ],
   }))
-  const plan = { kind, route, parents, isPending: references.pending.length > 0 }
+  const plan = {
+    kind,
+    route,
+    parents,
+    isPending: references.pending.length > 0 || accepted.some((each) => each.isPending),
+  }
   if (rejection !== undefined) return plan
   // Several parentRefs can select the same listener.
   const listeners = [

@@ -37,7 +37,7 @@ const route = (parentRefs: readonly ParentReference[], namespace = 'shop'): Rout
 
 function planned(routes: ServiceParentObjects['routes'], more: Partial<ServiceParentObjects> = {}) {
   const objects: ServiceParentObjects = {
-    ...{ routes, services: SERVICES, overridingKindOf: () => undefined },
+    ...{ routes, services: SERVICES, overridingKindOf: () => '' },
     recordsOf: (ID) => [
       KubernetesService.of({
         ID,
@@ -115,4 +115,19 @@ test('a route that loses to a config entry or a GRPCRoute says so, and stays pub
       'True Accepted: the route applies to calls from namespace "bank" to port 7070',
     ],
   )
+})
+
+test('a GRPCRoute that is rejected takes precedence over nothing', () => {
+  const http = route([parent({ port: 7070 })])
+  const matches = [{ method: { type: 'RegularExpression', service: '(' } }]
+  const grpc: Route = { ...http, spec: { ...http.spec, rules: [{ matches }] } }
+  const plans = planned({ HTTPRoute: [http], GRPCRoute: [grpc] })
+  assert.equal(plans.find((plan) => plan.route === grpc)?.record, undefined)
+  assert.match(accepted(plans.find((plan) => plan.route === http)!), /^True/)
+})
+
+test("a route is published at once, but its status waits until the parent's config entries are known", () => {
+  const early = planOf(route([parent()]), { overridingKindOf: () => undefined })
+  assert.deepEqual([early.isPending, portsOf(early)], [true, [80, 7070]])
+  assert.equal(planOf(route([parent()])).isPending, false)
 })

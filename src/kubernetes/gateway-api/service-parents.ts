@@ -7,17 +7,21 @@
  *
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
-import { type KubernetesService, ServiceParent } from '#codec'
+import { GatewayTarget, type KubernetesService, ServiceParent } from '#codec'
 import { qualifiedName } from '#mesh'
 import { BACKEND_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
 import { type Condition, condition, type RouteKind } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import type { RouteObjects, ServiceAttachment } from './route-plan.ts'
+import { translateRoute } from './route-record.ts'
 
 export interface ServiceParentObjects extends Pick<RouteObjects, 'routes' | 'services' | 'imports'> {
   /** Returns the records that the controller publishes for the Service `<namespace>/<name>`. */
   recordsOf(key: string): readonly KubernetesService[]
-  /** Returns the kind of the config entry that takes precedence over the routes of a mesh service. */
+  /**
+   * Returns the kind of the config entry that takes precedence over the routes of a mesh service: empty if there is
+   * none, undefined while that is not known.
+   */
   overridingKindOf(service: string): string | undefined
 }
 
@@ -44,21 +48,21 @@ export function serviceAttacher(objects: ServiceParentObjects): NonNullable<Rout
   const resolve = parentResolver(objects)
   const portKey = ({ Service, Record, Port, CallerNamespace }: ServiceParent) =>
     [Service, Record, Port, CallerNamespace].join(' ')
-  const grpcRoutes = new Map<string, Route>()
-  for (const route of objects.routes.GRPCRoute ?? []) {
-    for (const parent of route.spec.parentRefs ?? []) {
-      for (const each of resolve('GRPCRoute', route, parent)?.services ?? []) grpcRoutes.set(portKey(each), route)
-    }
-  }
-  const acceptedOf = (kind: RouteKind, services: readonly ServiceParent[]): Condition => {
-    const { Service, ClusterSet } = services[0]!
-    const entry = ClusterSet ? undefined : objects.overridingKindOf(Service)
-    if (entry !== undefined) {
+  const grpcPorts = (objects.routes.GRPCRoute ?? []).flatMap((route) =>
+    (route.spec.parentRefs ?? [])
+      .flatMap((parent) => resolve('GRPCRoute', route, parent)?.services ?? [])
+      .map((each) => ({ route, key: portKey(each) })),
+  )
+  const grpcRoutes = Map.groupBy(grpcPorts, ({ key }) => key)
+  const grpcRouteOf = (port: ServiceParent) => grpcRoutes.get(portKey(port))?.find(({ route }) => isValid(route))?.route
+  const acceptedOf = (kind: RouteKind, services: readonly ServiceParent[], entry: string | undefined): Condition => {
+    const { Service } = services[0]!
+    if (entry) {
       return notAccepted('Conflicted', `the ${entry} "${Service}" takes precedence: delete it to apply this route`)
     }
-    const free = services.filter((each) => kind === 'GRPCRoute' || !grpcRoutes.has(portKey(each)))
+    const free = services.filter((each) => kind === 'GRPCRoute' || grpcRouteOf(each) === undefined)
     if (free.length === 0) {
-      const { name } = grpcRoutes.get(portKey(services[0]!))!.metadata
+      const { name } = grpcRouteOf(services[0]!)!.metadata
       return notAccepted('Conflicted', `GRPCRoute "${name}" has the same parent and port, and takes precedence`)
     }
     const ports = `port${free.length > 1 ? 's' : ''} ${free.map(({ Port }) => Port).join(', ')}`
@@ -69,8 +73,20 @@ export function serviceAttacher(objects: ServiceParentObjects): NonNullable<Rout
   return (kind, route, parent) => {
     const found = resolve(kind, route, parent)
     if (found === undefined || found.refusal) return found
-    return { ...found, accepted: acceptedOf(kind, found.services), grantless: grantlessNamespaces(route) }
+    const { Service, ClusterSet } = found.services[0]!
+    const entry = ClusterSet ? '' : objects.overridingKindOf(Service)
+    const accepted = acceptedOf(kind, found.services, entry)
+    return { ...found, accepted, isPending: entry === undefined, grantless: grantlessNamespaces(route) }
   }
+}
+
+const validity = new WeakMap<Route, boolean>()
+
+/** A rejected GRPCRoute gets no record, so it takes precedence over nothing. Its backends cannot get it rejected. */
+function isValid(route: Route): boolean {
+  const references = { report: () => {}, targetOf: () => GatewayTarget.of({}) }
+  if (!validity.has(route)) validity.set(route, !translateRoute('GRPCRoute', route, references).rejection)
+  return validity.get(route)!
 }
 
 function parentResolver({ services = [], imports, recordsOf }: ServiceParentObjects) {
