@@ -140,9 +140,9 @@ function trustHop(
 }
 
 function routingHops(facts: CallFacts): readonly Hop[] {
-  const { question, routedPorts, routed, mayCallParent } = facts
+  const { question, routed, mayCallParent } = facts
   const { source, destination } = question
-  const hops = [...(routed ? [] : chainHops(facts)), ...routeHops(question, routedPorts, routed)]
+  const hops = [...(routed ? [] : chainHops(facts)), ...routeHops(facts)]
   if (mayCallParent === undefined || valueOr(mayCallParent, true)) return hops
   const text = `intentions do not allow ${source} to call ${destination}, so its sidecar does not apply the routes`
   const Command = `hanse intention create -allow ${shellWord(source)} ${shellWord(destination)}`

@@ -32,11 +32,12 @@ test('config explain lists the rules of routes, and troubleshoot follows the one
   const put = (path: string, body: object) => server.client.expect('PUT', path, { body })
   const Ports = [{ Port: 80, Protocol: 'http', Default: true }]
   const record = { ID: 'shop/api', Namespace: 'shop', Name: 'api', Service: 'api', ClusterIPs: ['10.96.0.1'], Ports }
-  await put('/v1/internal/kubernetes-services', { Put: [record] })
+  await put('/v1/internal/kubernetes-services', { Put: [{ ...record, TrafficDistribution: 'PreferSameZone' }] })
   await put('/v1/internal/gateway-api', { PutRoutes: [ROUTE] })
 
   const explained = await run('config explain api')
   assert.equal(explained.split('calls to port 80 of the Service follow routes instead\n')[1], RULES, explained)
+  assert.match(explained, /preferably in the caller's zone {2}\[trafficDistribution of the Service\]/)
   assert.match(await run('config explain edge'), /^listener http\n├─ requests with path \/invalid/m)
 
   const call = (path: string) => run(`troubleshoot call web api -path ${path}`)
@@ -45,6 +46,20 @@ test('config explain lists the rules of routes, and troubleshoot follows the one
   assert.match(matched, /v2 is not registered in dc1/)
   assert.match(await call('/v22'), /no rule of HTTPRoute\/shop\/a matches GET \/v22/)
   assert.match(await call('/invalid'), /matches rule 2 of HTTPRoute\/shop\/a, which has an invalid backend/)
+
+  // Sidecars apply no routes to another datacenter, to a flat name's explicit upstream, or for a native application.
+  const register = (Service: object) => put('/v1/catalog/register', { Node: 'vm', Address: '127.0.0.1', Service })
+  for (const [name, Datacenter] of Object.entries({ near: '', far: 'dc2' })) {
+    const Upstreams = [{ DestinationName: 'api', Datacenter, LocalBindPort: 2 }]
+    const sidecar = { DestinationServiceName: name, Upstreams }
+    await register({ Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 1, Proxy: sidecar })
+    const text = await run(`config explain api -from ${name}`)
+    assert.match(text, /^api uses protocol tcp/m)
+    assert.doesNotMatch(text, /HTTPRoute/)
+  }
+  assert.doesNotMatch(await run('troubleshoot call near api -path /v22'), /HTTPRoute/)
+  await register({ Service: 'native', Port: 1, Connect: { Native: true } })
+  assert.match(await run('troubleshoot call native api'), /ignore HTTPRoute\/shop\/a: the source has no sidecar/)
 
   await put('/v1/config', { Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
   await put('/v1/config', { Kind: 'service-router', Name: 'api' })

@@ -11,6 +11,7 @@ import type {
   EntryOf,
   RouteDestination,
 } from '#codec'
+import { proximityOf } from '#mesh'
 import type { ExplainedLine } from '../explained-line.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeMatch } from './describe-match.ts'
@@ -146,8 +147,20 @@ class Explanation {
     const subset = ServiceSubset === '' ? '' : `, subset ${ServiceSubset}${filter}`
     const passing = Subset.OnlyPassing ? ', only passing instances' : ''
     this.#addLine(depth, `${when}instances of ${Service} in ${Datacenter}${subset}${passing}`, source)
-    if (Datacenter === this.#facts.question.datacenter) return
+    const here = this.#facts.question.datacenter
+    const proximity = proximityOf(target, here)
+    if (proximity) {
+      const place = proximity === 'node' ? "on the caller's node, then in its zone" : "in the caller's zone"
+      this.#addLine(depth + 1, `preferably ${place}`, this.#sourceOfProximity(target))
+    }
+    if (Datacenter === here) return
     this.#addLine(depth + 1, this.#gatewayPath(target), this.#sourceOfGateway(target))
+  }
+
+  #sourceOfProximity({ Service, PrioritizeByLocality }: DiscoveryTarget): string {
+    if (PrioritizeByLocality?.Mode !== 'failover') return 'trafficDistribution of the Service'
+    const isOwn = this.#entry('service-resolver', Service)?.PrioritizeByLocality?.Mode
+    return isOwn ? `service-resolver/${Service}` : 'proxy-defaults/global'
   }
 
   #gatewayPath({ MeshGateway: { Mode }, Datacenter }: DiscoveryTarget): string {

@@ -7,14 +7,15 @@ import {
   type ConfigEntry,
   type ConfigEntryKind,
   ConfigEntryQuery,
+  DCSpecificRequest,
   DiscoveryChainRequest,
   type NodeService,
   ServiceConfigRequest,
   ServiceConfigResponse,
   ServiceSpecificRequest,
 } from '#codec'
-import { configEntry, discoveryChain, health } from '#endpoints'
-import type { UpstreamQuery } from '#mesh'
+import { catalog, configEntry, discoveryChain, health } from '#endpoints'
+import { type UpstreamQuery, withTrafficDistribution } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
 import { gatherRoutes } from '../routes/gather-routes.ts'
@@ -112,7 +113,26 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
     const next = resolver?.Kind === 'service-resolver' ? resolver.Redirect?.Service : undefined
     if (next && names.size < MAX_SERVICES) names.add(next)
   }
-  return { question, id, overrides, chain: chain.value, entries, routes: await gatherRoutes(client, question, sidecar) }
+  const { datacenter } = question
+  const [routes, records] = await Promise.all([
+    // Routes apply only to calls within a datacenter.
+    overrides.datacenter === datacenter ? gatherRoutes(client, question, sidecar) : { ports: [], listeners: [] },
+    client.read(
+      catalog.listKubernetesServices,
+      DCSpecificRequest.of({ Datacenter: datacenter }),
+      (all) => all.Services,
+    ),
+  ])
+  const recordsOf = (name: string) =>
+    (valueOr(records, null) ?? []).filter(({ Service }) => foldCase(Service) === foldCase(name))
+  return {
+    question,
+    id,
+    overrides,
+    chain: withTrafficDistribution(chain.value, datacenter, recordsOf),
+    entries,
+    routes,
+  }
 }
 
 async function sidecarOf(client: TroubleshootClient, question: ExplainQuery): Promise<NodeService | undefined> {

@@ -7,6 +7,7 @@ import { catalog, configEntry } from '#endpoints'
 import { callerNamespaceOf, compileRoutes, OVERRIDING_KINDS, routedPorts } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, valueOr } from '../facts.ts'
+import { findUpstream } from '../upstream.ts'
 import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 /**
@@ -16,9 +17,10 @@ import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
  */
 export async function gatherRoutes(
   client: TroubleshootClient,
-  { source, destination, datacenter: Datacenter }: Pick<CallQuery, 'source' | 'destination' | 'datacenter'>,
+  question: Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>,
   sidecar: NodeService | undefined,
 ): Promise<RouteFacts> {
+  const { source, destination, datacenter: Datacenter } = question
   const args = DCSpecificRequest.of({ Datacenter })
   const records = valueOr(await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? []), [])
   const isNamed = (name: string) => foldCase(name) === foldCase(destination)
@@ -40,9 +42,15 @@ export async function gatherRoutes(
       return valueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) && `${Kind}/${destination}`
     }),
   ])
-  const ports = found.map(({ parent, routes }) => {
-    const record = valueOr(services, []).find(({ ID }) => ID === parent.Record)
-    const isMain = record?.Ports?.some(({ Port, Default }) => Default && Port === parent.Port) ?? false
+  const own = valueOr(services, []).filter(({ Service }) => isNamed(Service))
+  const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
+  // With flat names, routes apply only to a ClusterIP, so the call must not be able to mean another address.
+  const dialsClusterIp = !isExplicit && own.filter(({ ClusterIPs }) => ClusterIPs?.length).length === 1
+  const ports = found.flatMap(({ parent, routes }) => {
+    const record = own.find(({ ID }) => ID === parent.Record)
+    if (isExplicit && sidecar.Proxy.Mode !== 'transparent' && !record?.AppliesToVirtualIPs) return []
+    const isCalled = record !== undefined && (record.AppliesToVirtualIPs || dialsClusterIp)
+    const isMain = isCalled && (record.Ports ?? []).some(({ Port, Default }) => Default && Port === parent.Port)
     const overriddenBy = (parent.ClusterSet ? undefined : entries.find(Boolean)) ?? ''
     return { parent, isMain, overriddenBy, ...routeList(routes) }
   })

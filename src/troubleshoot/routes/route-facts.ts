@@ -13,7 +13,7 @@ export interface RouteList {
 /** The routes on one port of a Service or ServiceImport. */
 export interface PortRoutes extends RouteList {
   readonly parent: ServiceParent
-  /** Whether this is the main port of a Service. */
+  /** Whether this is the main port of the Service that the source calls. */
   readonly isMain: boolean
   /** The config entry that takes precedence, such as `service-router/api`; empty if the routes apply. */
   readonly overriddenBy: string

@@ -3,10 +3,21 @@
  */
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import { type CallRequest, isFullRegexMatch, routeHeaderValues } from '#mesh'
-import type { CallQuery } from '../facts.ts'
+import { type CallFacts, type ServiceFacts, valueOr } from '../facts.ts'
 import { broken, type Hop, shellWord, warning, works } from '../hop.ts'
 import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
 import type { PortRoutes, RoutedCall } from './route-facts.ts'
+
+/** Returns why the source applies no routes; undefined if it does, or if that is not known. */
+export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): string | undefined {
+  const connected = valueOr(proxies, undefined)?.Proxies ?? []
+  if (connected.length > 0 && connected.every(({ DataPlane }) => DataPlane === 'built-in')) {
+    return 'the built-in sidecar does not support routes'
+  }
+  const instances = valueOr(meshEndpoints, [])
+  const isNative = instances.length > 0 && instances.every(({ Service }) => Service?.Kind !== 'connect-proxy')
+  return isNative ? 'the source has no sidecar' : undefined
+}
 
 /** Returns undefined unless routes apply to the main port. */
 export function routedCall(ports: readonly PortRoutes[], request: CallRequest): RoutedCall | undefined {
@@ -32,17 +43,13 @@ function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: C
 }
 
 /** Returns a hop for each routed port. Only that of `routed` can be broken. */
-export function routeHops(
-  { source, destination, request }: CallQuery,
-  ports: readonly PortRoutes[],
-  routed: RoutedCall | undefined,
-): readonly Hop[] {
+export function routeHops({ question, caller, routedPorts: ports, routed }: CallFacts): readonly Hop[] {
+  const { source, destination, request } = question
   const remedy = { Command: `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}` }
   return ports.map((port) => {
     const [calls, names] = [describeCalls(port), routeNames(port)]
-    if (port.overriddenBy !== '') {
-      return warning('chain', `${calls} ignore ${names}: ${port.overriddenBy} takes precedence`, remedy)
-    }
+    const why = port.overriddenBy === '' ? whyRoutesAreIgnored(caller) : `${port.overriddenBy} takes precedence`
+    if (why !== undefined) return warning('chain', `${calls} ignore ${names}: ${why}`, remedy)
     if (port !== routed?.port) return works('chain', `${calls} follow ${names}, which is not checked here`, remedy)
     const { rule, backends } = routed
     const call = `${request.method} ${request.target}`
