@@ -5,13 +5,15 @@
  */
 import type { ExportedPort, ServiceImport } from '#codec'
 import { CLUSTER_SET_DOMAIN, isExportId, qualifiedName } from '#mesh'
-import { type DnsRecord, RCODE, TYPE, wireName } from './message.ts'
+import { type DnsRecord, MAX_NAME_BYTES, RCODE, TYPE, wireName } from './message.ts'
 import { txtData } from './message-writer.ts'
 import { type AnswerGroup, addressRecord, answerGroupOf, type Resolution, record, resolution } from './resolution.ts'
 
 /** The TTL of all answers, also of negative ones. CoreDNS caches none for less. */
 export const CLUSTER_SET_TTL_SECONDS = 5
 const SCHEMA_VERSION = '1.0.0'
+/** More SRV records than fit into a message. An export can have 50,000 combinations of endpoint and port. */
+const MAX_SRV_RECORDS = 4_096
 
 /** A name in `clusterset.local`. */
 export interface ClusterSetLookup {
@@ -64,10 +66,16 @@ function addresses(targets: readonly Target[], type: number): readonly AnswerGro
 /** One SRV record for each name and port number, because a record does not tell TCP from UDP. */
 function services(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
   const byName = Map.groupBy(targets, ({ prefix }) => [...prefix, Name, Namespace, 'svc', CLUSTER_SET_DOMAIN].join('.'))
+  let count = 0
   return [...byName].flatMap(([name, own]) => {
+    if (count >= MAX_SRV_RECORDS) return []
     const target = wireName(name)
+    // Four long labels can exceed the limit of a name, and clients would reject the whole message.
+    if (target.wire.length > MAX_NAME_BYTES) return []
     const extra = own.map(({ address }) => addressRecord(target, address, CLUSTER_SET_TTL_SECONDS))
-    return [...new Set(own.flatMap(({ ports }) => ports.map(({ Port }) => Port)))].map((port, at) => {
+    const numbers = new Set(own.flatMap(({ ports }) => ports.map(({ Port }) => Port)))
+    count += numbers.size
+    return [...numbers].map((port, at) => {
       const data = { kind: 'srv', priority: 0, weight: 100, port, target } as const
       return {
         answer: record(undefined, TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
