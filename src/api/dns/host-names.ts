@@ -8,7 +8,7 @@ import { type Random, shuffled } from '#base'
 import { type AddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
-import { type AnswerGroup, answerGroupOf, type Resolution } from './resolution.ts'
+import { type AnswerGroup, answerGroupOf, FORWARD_TO_RECURSORS, type Resolution } from './resolution.ts'
 
 /** Maximum CNAME chain length within our own domains, which breaks loops. */
 export const MAX_CNAME_CHAIN_LENGTH = 3
@@ -79,10 +79,12 @@ export class CnameResolver {
     if (queryContext.aliasesLeft === 0) return undefined
     const further = { ...queryContext, aliasesLeft: queryContext.aliasesLeft - 1 }
     const found = this.#options.resolve({ ...question, labels: host.labels }, further)
-    if (found !== 'foreign') return Promise.resolve(found).then((known) => this.#localAddresses(host, known))
-    return settings.recursors.length === 0
-      ? undefined
-      : this.#recursorAddresses(host, question.type, queryContext, settings)
+    const recurse = () =>
+      settings.recursors.length === 0 ? undefined : this.#recursorAddresses(host, question.type, queryContext, settings)
+    if (found === 'foreign') return recurse()
+    return Promise.resolve(found).then((known) =>
+      known === FORWARD_TO_RECURSORS ? (recurse() ?? []) : this.#localAddresses(host, known),
+    )
   }
 
   #localAddresses(host: WireName, { units, choice }: Resolution): DnsRecord[] {

@@ -51,6 +51,9 @@ export function resolution(given: Partial<Resolution>): Resolution {
   return { ...EMPTY, ...given }
 }
 
+/** Sentinel result of an asynchronous lookup that must be forwarded to the recursors. */
+export const FORWARD_TO_RECURSORS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
+
 export function answerGroupOf(answer: DnsRecord): AnswerGroup {
   return { answer, essential: [], extra: [] }
 }

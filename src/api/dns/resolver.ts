@@ -91,6 +91,7 @@ type Reading<R> = { readonly reply: R; readonly source: Validity | undefined }
 export class Resolver {
   readonly settings: DnsSettings
   readonly #options: ResolverOptions
+  #servesClusterSet = false
   readonly #reverse: ReverseNames
 
   constructor(options: ResolverOptions, settings: DnsSettings) {
@@ -335,11 +336,17 @@ export class Resolver {
     return resolution({ units, sources: undefined })
   }
 
+  /** Whether this datacenter took part in Multi-Cluster Services at the last lookup that could tell. */
+  get servesClusterSet(): boolean {
+    return this.#servesClusterSet
+  }
+
   /** Refuses the query if this datacenter does not take part in Multi-Cluster Services. */
   #clusterSet(type: number, lookup: ClusterSetLookup, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: lookup.service, AllowStale: true })
     return this.#read(catalog.getServiceImport, args, queryContext, ({ reply, source }) => {
+      this.#servesClusterSet = reply.Enabled
       if (!reply.Enabled) return resolution({ rcode: RCODE.REFUSED, sources: undefined })
       const soa = this.#soa(lookup.domain, CLUSTER_SET_TTL_SECONDS)
       return { ...clusterSetAnswer(type, lookup, reply.Import, soa), sources: source && [source] }

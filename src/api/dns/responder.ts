@@ -10,7 +10,7 @@ import { lookupOf } from './lookup.ts'
 import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
 import { writeFormatError } from './message-writer.ts'
 import { Recursor } from './recursor.ts'
-import { type Resolution, resolution } from './resolution.ts'
+import { FORWARD_TO_RECURSORS, type Resolution, resolution } from './resolution.ts'
 import { Resolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
@@ -21,8 +21,6 @@ import type { DnsSettings } from './settings.ts'
 export const MAX_PENDING_DNS_QUERIES = 1024
 const QR_BIT = 0x80
 const ARCOUNT_OFFSET = 10
-/** Sentinel result of an asynchronous reverse lookup that must be forwarded to the recursors. */
-const FORWARD_TO_RECURSORS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
 export interface ResponderOptions {
   readonly endpoints: Endpoints
@@ -165,9 +163,11 @@ export class Responder {
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'clusterset') {
-      // A recursor may serve the domain for another implementation, unless this datacenter is known to serve it.
+      // A recursor may serve the domain for another implementation, unless this datacenter is known to serve it. Then
+      // the recursor may be the cluster's DNS, which would send the query back without end.
       const isForeign = ({ rcode }: Resolution) =>
-        rcode === RCODE.REFUSED || (rcode === RCODE.SERVFAIL && settings.recursors.length > 0)
+        rcode === RCODE.REFUSED ||
+        (rcode === RCODE.SERVFAIL && settings.recursors.length > 0 && !this.#resolver.servesClusterSet)
       if (found instanceof Promise) return found.then((late) => (isForeign(late) ? FORWARD_TO_RECURSORS : late))
       return isForeign(found) ? 'foreign' : found
     }
