@@ -15,7 +15,7 @@ export function startMultiClusterTasks(tasks: LeaderTasks): void {
     return tasks.servers.as('local')
   }
   if (!settings.multiClusterServices.enabled) {
-    tasks.start('ServiceExports', RESYNC_MS, async () => withdrawExports(await client()))
+    tasks.start('ServiceExports', RESYNC_MS, async () => withdrawExports(await client(), settings.acls.manage))
     return
   }
   const controller = new MultiClusterController(

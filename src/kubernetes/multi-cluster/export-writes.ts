@@ -1,6 +1,7 @@
 /**
  * Writes the exports of this cluster to the Hanse servers.
  */
+import { HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { MultiClusterServices, ServiceExport } from '#codec'
 import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
@@ -56,11 +57,14 @@ export async function writeExports(client: HttpClient, { puts, deletes, enabled 
 
 /**
  * Withdraws the exports of a cluster in which Multi-Cluster Services have been turned off.
+ * @param hasToken - false if the chart does not manage ACLs. Servers that enforce them have then accepted no export.
  * @throws the servers' errors
  */
-export async function withdrawExports(client: HttpClient): Promise<void> {
+export async function withdrawExports(client: HttpClient, hasToken: boolean): Promise<void> {
+  const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES.path).catch((error: unknown) => {
+    if (hasToken || !(error instanceof HanseError) || error.facts['statusCode'] !== 403) throw error
+  })
   // Servers of an earlier release lack the route, and have nothing to withdraw.
-  const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES.path)
-  if (response.status === 404) return
+  if (response === undefined || response.status === 404) return
   await writeExports(client, exportChanges(client.decode(MULTI_CLUSTER_SERVICES, response), undefined))
 }
