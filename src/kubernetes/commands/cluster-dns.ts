@@ -339,12 +339,28 @@ export async function configureClusterDns(
   await forwardDomain(forwarded, tools)
   const furtherDomains = furtherDomainsOf(settings)
   for (const domain of furtherDomains) await forwardDomain({ ...forwarded, domain }, tools)
+  const removed = settings.multiClusterServices.enabled ? [] : await stopClusterSetForwarding(forwarded.address, tools)
   const notes = (await cacheFiles(tools).catch(() => [])).flatMap((file) =>
     [forwarded.domain, ...furtherDomains].flatMap((domain) =>
       cacheNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, { ...forwarded, domain }),
     ),
   )
-  return { ...forwarded, furtherDomains, notes: [...new Set(notes)] }
+  return { ...forwarded, furtherDomains, notes: [...new Set(notes), ...removed] }
+}
+
+/**
+ * Stops forwarding `clusterset.local` to a datacenter that no longer serves it. Servers whose recursor is the cluster's
+ * DNS would send such queries in a circle.
+ *
+ * @returns the lines to print
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function stopClusterSetForwarding(address: string, tools: Tools): Promise<readonly string[]> {
+  const domain = CLUSTER_SET_DOMAIN
+  // The domain may belong to another release or another implementation.
+  const edits = await editsFor({ domain, address }, tools).catch(() => undefined)
+  if (edits === undefined || edits.some(isChange) || !(await removeDomainForwarding(domain, tools, address))) return []
+  return [`Cluster DNS no longer forwards "${domain}"`]
 }
 
 /** Returns the domains that the datacenter serves besides its own. */

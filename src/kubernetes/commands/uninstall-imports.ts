@@ -6,11 +6,11 @@ import { messageOf } from '#base'
 import { CLUSTER_SET_DOMAIN, clusterIdOf } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { IMPORTED_BY_LABEL, SERVICE_IMPORTS } from '../multi-cluster/objects.ts'
-import { removeDomainForwarding } from './cluster-dns.ts'
+import { removeDomainForwarding, stopClusterSetForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
 /**
- * Never throws, because the release is already gone.
+ * Never throws, because the release is already gone. It also looks if the setting is off, because it may have been on.
  *
  * @param others - the other releases in the cluster
  * @param address - IP of the release's DNS Service, if known
@@ -22,12 +22,14 @@ export async function removeMultiClusterServices(
   address: string | undefined,
   tools: Pick<ClusterTools, 'get' | 'kubectl'>,
 ): Promise<readonly string[]> {
-  if (!multiClusterServices.enabled) return []
+  const { enabled } = multiClusterServices
   const lines: string[] = []
   const serving = others.filter((other) => other.multiClusterServices.enabled)
   try {
-    if (serving.length === 0 && (await removeDomainForwarding(CLUSTER_SET_DOMAIN, tools, address)))
-      lines.push(`Cluster DNS no longer forwards "${CLUSTER_SET_DOMAIN}"`)
+    if (enabled && serving.length === 0) {
+      if (await removeDomainForwarding(CLUSTER_SET_DOMAIN, tools, address))
+        lines.push(`Cluster DNS no longer forwards "${CLUSTER_SET_DOMAIN}"`)
+    } else if (address !== undefined) lines.push(...(await stopClusterSetForwarding(address, tools)))
   } catch (error) {
     lines.push(`Failed to check whether cluster DNS forwards "${CLUSTER_SET_DOMAIN}": ${messageOf(error)}`)
   }
@@ -37,9 +39,10 @@ export async function removeMultiClusterServices(
     if ((await tools.get(['customresourcedefinition', crd])) === undefined) return lines
     // Kubernetes deletes the EndpointSlices with their ServiceImports.
     const selector = `${IMPORTED_BY_LABEL}=${clusterIdOf(datacenter)}`
-    await tools.kubectl(['delete', crd, '--all-namespaces', '--selector', selector, '--wait=false'])
-    return [...lines, 'Deleted the ServiceImports']
+    const all = ['--all-namespaces', '--selector', selector]
+    const deleted = await tools.kubectl(['delete', crd, ...all, '--wait=false', '--output=name'])
+    return deleted.trim() === '' ? lines : [...lines, 'Deleted the ServiceImports']
   } catch (error) {
-    return [...lines, `Failed to delete the ServiceImports: ${messageOf(error)}`]
+    return enabled ? [...lines, `Failed to delete the ServiceImports: ${messageOf(error)}`] : lines
   }
 }
