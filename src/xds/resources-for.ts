@@ -10,6 +10,7 @@ import { extendedGateway, extendedSidecar, withExtensions } from './extensions/a
 import { withFurtherGroups } from './further-groups.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { jsonObject } from './resources/access-logs.ts'
+import { withRespelledFiles, withSafeFileWatches } from './resources/certificate-files.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHybridKeyExchange } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
@@ -34,9 +35,9 @@ export function fallbackResourcesFor(proxyConfig: ProxyConfig, context: RenderCo
     accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
     maxHeadersKb: maxHeadersKb(proxyConfig),
   }
-  if (!('Extensions' in proxyConfig)) return customized(proxyConfig, settings, context)
+  if (!('Extensions' in proxyConfig)) return withRespelledFiles(customized(proxyConfig, settings, context))
   const required = withRequiredOnly(proxyConfig)
-  if (required.Kind !== 'connect-proxy') return customized(required, settings, context)
+  if (required.Kind !== 'connect-proxy') return withRespelledFiles(customized(required, settings, context))
   return customized({ ...required, Additional: required.Additional.map(withRequiredOnly) }, settings, context)
 }
 
@@ -53,7 +54,7 @@ function withUserSettings(
   settings: ListenerSettings,
   context: RenderContext,
 ): ProxyResources {
-  const resources = renderResources(proxyConfig)
+  const resources = withSafeFileWatches(renderResources(proxyConfig), context.envoy)
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
   if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
   if (proxyConfig.Kind !== 'connect-proxy') {

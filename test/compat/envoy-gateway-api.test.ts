@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
 import { createServer as createHttpsServer } from 'node:https'
@@ -207,13 +207,16 @@ function gatewayRecord(): object {
   }
 }
 
-/** Replaces the files of the late certificate as the kubelet does, before it links to them. */
+/** Replaces the files of the late certificate as the kubelet does, and then links to them. */
 function mountLate(version: string, pair?: PemPair): void {
   mkdirSync(join(lateMount(), version), { recursive: true })
   if (pair) writeFileSync(join(lateMount(), version, 'tls.crt'), pair.certPem)
   if (pair) writeFileSync(join(lateMount(), version, 'tls.key'), pair.keyPem)
   symlinkSync(version, join(lateMount(), '..data_tmp'))
   renameSync(join(lateMount(), '..data_tmp'), join(lateMount(), '..data'))
+  for (const name of pair ? ['tls.crt', 'tls.key'] : []) {
+    if (!existsSync(join(lateMount(), name))) symlinkSync(join('..data', name), join(lateMount(), name))
+  }
 }
 
 async function ask(path: string, headers: Record<string, string> = {}, { method = 'GET', port = ports.http } = {}) {
@@ -402,14 +405,12 @@ test('a TCPRoute splits connections, and closes the share of an invalid backend'
   assert.deepEqual([...new Set(await Promise.all(all))].sort(), ['a', 'b', 'closed'])
 })
 
-const LATE_FILES = { skip: LONG && 'Envoy 1.36 exits when files arrive that it could not read at first' }
-
-test('a certificate whose files arrive after the gateway has started is served', LATE_FILES, async () => {
+test('a certificate whose files arrive after the gateway has started is served, and so is its renewal', async () => {
   await assert.rejects(askTls(ports.late, 'any.test'))
-  mountLate('..filled', issue('late.test'))
-  await eventually('the handshake succeeds', async () =>
-    assert.equal(await askTls(ports.late, 'any.test'), 'late.test a'),
-  )
+  for (const name of ['late.test', 'renewed.test']) {
+    mountLate(`..${name}`, issue(name))
+    await eventually(`${name} is served`, async () => assert.equal(await askTls(ports.late, 'any.test'), `${name} a`))
+  }
 })
 
 test("an operator's route and a backend's resolver apply, but the controller's own entries do not", async () => {

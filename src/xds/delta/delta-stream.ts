@@ -40,6 +40,15 @@ const MAX_CDS_IN_FLIGHT = 128
  */
 const MAX_LDS_RDS_IN_FLIGHT = 4
 
+/**
+ * Sends each secret with files in a response of its own, after the others. Envoy rejects missing files only once, so
+ * bisecting a larger response would not find the secret.
+ */
+function nextSecrets(unsent: readonly EncodedResource[]): readonly EncodedResource[] {
+  const inline = unsent.filter(({ readsFiles }) => !readsFiles)
+  return inline.length > 0 ? inline : unsent.slice(0, 1)
+}
+
 /** The state of one stream. */
 export class DeltaStream {
   readonly #subscriptions = new Map<ResourceKind, Subscription>()
@@ -235,7 +244,7 @@ export class DeltaStream {
     const { ready, removed } = isDivisible(kind)
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
-    const resources = subscription.nextBatch(ready)
+    const resources = subscription.nextBatch(kind === 'secrets' ? nextSecrets(ready) : ready)
     // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for those resources
     // until its fetch timeout expires, and would withhold the CDS ACK in the meantime.
     const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []

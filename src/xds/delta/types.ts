@@ -18,6 +18,8 @@ export interface EncodedResource {
    * denied.
    */
   readonly enforces: boolean
+  /** Whether the resource is a secret whose files Envoy reads. */
+  readonly readsFiles?: boolean
 }
 
 /** The resource types that can contain the configuration of several services. */
