@@ -35,7 +35,7 @@ export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
 export { kubernetesGatewayEnvoyProblem, kubernetesRouteEnvoyProblem } from './gateway-api/envoy-problems.ts'
-export { hasForeignGatewayEntry, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
+export { isServedFromRecord, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
 export {
   GATEWAY_API_LIMITS,
   gatewayApiKeyProblem,

@@ -15,11 +15,11 @@ import {
   apiGatewayListeners,
   apiGatewayPlan,
   buildIngressConfig,
-  hasForeignGatewayEntry,
   type IngressConfig,
   type IngressPlan,
   ingressPlan,
   isMissingBackend,
+  isServedFromRecord,
   kubernetesGatewayPlan,
   localityWarnings,
   placeOf,
@@ -94,7 +94,7 @@ function planOf(
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
     const [entries, gateway] = [entrySource(tx), tx.kubernetesGateways.get(name)]
-    if (!gateway || hasForeignGatewayEntry(entries, name, context.datacenter)) {
+    if (!gateway || !isServedFromRecord(gateway, name, entries, context.datacenter)) {
       return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entries, name) })
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)

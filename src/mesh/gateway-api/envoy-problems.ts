@@ -103,8 +103,12 @@ function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
   return (Matches?.length || 1) * filters + copies * sizeOf(Matches)
 }
 
+/** Estimates the size of a route in one virtual host. */
+export const bytesPerHost = ({ Rules }: Pick<KubernetesRoute, 'Rules'>): number =>
+  (Rules ?? []).reduce((sum, rule) => sum + expandedBytes(rule), 0)
+
 function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
-  const bytes = (Hostnames?.length || 1) * (Rules ?? []).reduce((sum, rule) => sum + expandedBytes(rule), 0)
+  const bytes = (Hostnames?.length || 1) * bytesPerHost({ Rules })
   if (bytes > MAX_EXPANDED_BYTES) {
     yield `Rules take ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
   }

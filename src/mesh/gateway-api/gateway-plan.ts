@@ -11,6 +11,7 @@ import type { IngressListenerConfig, IngressTls } from '../proxy-config/edge-gat
 import { wildcardAddress } from '../proxy-config/public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
 import { type EntryRoute, entryRoute, foreignBindings, repeatsRecord } from './entry-routes.ts'
+import { fittingRoutes, MAX_GATEWAY_BYTES, sizeOfRoute } from './route-budget.ts'
 import { byRouteAge, compileRoutes, type TargetResolver } from './route-table.ts'
 import { ANY_HOST, type AttachedRoute, MAX_INHERITED_ROUTES, misdirectedHosts, virtualHosts } from './virtual-hosts.ts'
 
@@ -24,10 +25,18 @@ export interface KubernetesGatewayInputs extends UpstreamContext {
   readonly resolve: TargetResolver
 }
 
-/** Whether an operator or another cluster has taken over a gateway's config entry, which then replaces its record. */
-export function hasForeignGatewayEntry(entries: EntrySource, service: string, datacenter: string): boolean {
+/** Whether a record, and not the `api-gateway` entry, configures the gateways that are registered as `service`. */
+export function isServedFromRecord(
+  { Service, Listeners }: KubernetesGateway,
+  service: string,
+  entries: EntrySource,
+  datacenter: string,
+): boolean {
+  // The store ignores case, but an ACL rule for "EDGE" grants nothing on "edge", so it must not reveal those keys.
+  if (service !== Service) return false
   const entry = entries.get('api-gateway', service)
-  return entry !== undefined && !repeatsRecord(entry, datacenter)
+  // An operator or another cluster can take over with an entry, but no entry can ask for client certificates.
+  return !entry || repeatsRecord(entry, datacenter) || (Listeners ?? []).some(({ ClientCAs }) => ClientCAs !== '')
 }
 
 /** Resolves a Gateway's record into its listeners and upstream queries. */
@@ -54,7 +63,12 @@ class Planner {
     this.#inputs = inputs
     this.#foreign = foreignBindings(entries, gateway, datacenter)
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
-    for (const route of routes.toSorted(byRouteAge)) {
+    const { kept, omitted } = fittingRoutes(gateway, routes)
+    if (omitted.length > 0) {
+      const limit = `routes that take more than ${MAX_GATEWAY_BYTES} bytes in Envoy`
+      this.#unsupported.push(`${limit}: ${omitted.length} are left out, starting with ${omitted[0]?.ID}`)
+    }
+    for (const route of kept.toSorted(byRouteAge)) {
       for (const { Gateway, Listener } of route.Gateways ?? []) {
         if (foldCase(Gateway) !== foldCase(gateway.Service)) continue
         this.#records.set(Listener, (this.#records.get(Listener) ?? new Set()).add(route))
@@ -146,7 +160,7 @@ class Planner {
     if (known) return known
     const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls: true })
     for (const query of queries) this.#queries.set(query.id, query)
-    const attached = { hostnames: record.Hostnames ?? [], routes, closesHosts: false }
+    const attached = { hostnames: record.Hostnames ?? [], routes, closesHosts: false, bytes: sizeOfRoute(record) }
     this.#compiled.set(record, attached)
     return attached
   }

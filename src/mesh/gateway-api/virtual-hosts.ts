@@ -17,6 +17,8 @@ export interface AttachedRoute {
   readonly routes: readonly HostRoute[]
   /** Whether its hosts must reject all requests, because it demands a check that gateways do not implement. */
   readonly closesHosts: boolean
+  /** Its estimated size in one virtual host. */
+  readonly bytes?: number
 }
 
 /** Returns the hostnames that cover a hostname, from itself to the least specific. */
@@ -31,6 +33,8 @@ function coveringNames(hostname: string): readonly string[] {
  * product of two inputs.
  */
 export const MAX_INHERITED_ROUTES = 20_000
+/** Large matches count as several. */
+const BYTES_PER_MATCH = 1024
 
 /** The number of routes that a gateway's virtual hosts may still inherit; negative once one was left out. */
 export interface InheritanceBudget {
@@ -65,13 +69,18 @@ export function virtualHosts(
   const tables = new Map(
     [...byHost].map(([host, all]) => [host, [...all].flatMap(({ routes }) => routes).sort(byPrecedence)]),
   )
+  const weightOf = ({ routes, bytes = 0 }: AttachedRoute) => Math.max(routes.length, bytes / BYTES_PER_MATCH)
+  const weights = new Map(
+    [...byHost].map(([host, all]) => [host, [...all].reduce((sum, each) => sum + weightOf(each), 0)]),
+  )
   const closed = new Set([...byHost].flatMap(([host, all]) => ([...all].some((each) => each.closesHosts) ? host : [])))
   return [...tables].map(([host, table]) => {
     const names = coveringNames(host)
     const end = names.findIndex((name) => closed.has(name))
     if (end === 0) return hostOf(host, [host], [])
-    const inherited = names.slice(1, end < 0 ? undefined : end).map((name) => tables.get(name) ?? [])
-    const count = inherited.reduce((sum, { length }) => sum + length, 0)
+    const covering = names.slice(1, end < 0 ? undefined : end)
+    const inherited = covering.map((name) => tables.get(name) ?? [])
+    const count = covering.reduce((sum, name) => sum + (weights.get(name) ?? 0), 0)
     if (count === 0 || table.some(matchesEverything)) return hostOf(host, [host], table)
     budget.left -= count
     return hostOf(host, [host], budget.left < 0 ? table : [...new Set([table, ...inherited].flat())])

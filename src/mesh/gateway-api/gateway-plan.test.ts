@@ -1,0 +1,58 @@
+/**
+ * Tests which gateways a record configures, and that the routes of one tenant cannot exhaust a gateway.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ApiGateway, KubernetesGateway, KubernetesRoute, Node, NodeService, ServiceConfigResponse } from '#codec'
+import { EntrySet } from '../entries/entry-source.ts'
+import { isServedFromRecord, kubernetesGatewayPlan } from './gateway-plan.ts'
+
+const LENIENT = { unknownKeys: 'skip' } as const
+const gatewayOf = (...Listeners: readonly object[]) =>
+  KubernetesGateway.fromJson({ Service: 'edge', Listeners }, '', LENIENT)
+const NO_ENTRIES = new EntrySet([])
+
+test('a record does not configure a service whose name differs in case, and so has other ACL rules', () => {
+  assert.equal(isServedFromRecord(gatewayOf(), 'edge', NO_ENTRIES, 'dc1'), true)
+  assert.equal(isServedFromRecord(gatewayOf(), 'EDGE', NO_ENTRIES, 'dc1'), false)
+})
+
+test('a foreign entry replaces a record, unless the record asks for client certificates', () => {
+  const entries = new EntrySet([ApiGateway.of({ Kind: 'api-gateway', Name: 'edge' })])
+  assert.equal(isServedFromRecord(gatewayOf({}), 'edge', entries, 'dc1'), false)
+  assert.equal(isServedFromRecord(gatewayOf({ ClientCAs: 'PEM' }), 'edge', entries, 'dc1'), true)
+})
+
+/** A route whose matches each take about 16 KB in Envoy. */
+function route(Namespace: string, Name: string, matches: number, Hostnames: readonly string[] = []) {
+  const Filters = { RequestHeaders: { Set: [{ Name: 'x', Value: 'x'.repeat(16_000) }] } }
+  const Matches = Array.from({ length: matches }, (_, at) => ({ Path: { Type: 'exact', Value: `/${at}` } }))
+  const Gateways = ['80', '81'].map((Listener) => ({ Gateway: 'edge', Listener }))
+  const fields = { ID: `${Namespace}/${Name}`, Kind: 'HTTPRoute', Namespace, Name, Hostnames, Gateways }
+  return KubernetesRoute.fromJson({ ...fields, Rules: [{ Matches, Filters }] }, '', LENIENT)
+}
+
+function planOf(routes: readonly KubernetesRoute[]) {
+  const { listeners, unsupported } = kubernetesGatewayPlan({
+    ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
+    ...{ node: Node.of(), entries: NO_ENTRIES, resolve: () => undefined, routes },
+    gateway: gatewayOf(...[80, 81].map((Port) => ({ Name: String(Port), Port, Protocol: 'HTTP' }))),
+  })
+  const served = listeners.flatMap(({ Hosts }) => Hosts).flatMap(({ Routes = [] }) => Routes)
+  return { unsupported, served: served.flatMap((each) => ('Route' in each ? each.Route : [])) }
+}
+
+test("a namespace whose routes exceed a gateway's limit loses its newest routes, and the others lose none", () => {
+  const hosts = (name: string) => Array.from({ length: 4 }, (_, at) => `${name}${at}.test`)
+  const large = ['a', 'b', 'c'].map((name) => route('large', name, 100, hosts(name)))
+  const { served, unsupported } = planOf([...large, route('small', 'a', 20, hosts('small'))])
+  assert.deepEqual([...new Set(served)], ['large/a', 'large/b', 'small/a'])
+  assert.match(unsupported.join(), /1 are left out, starting with large\/c/)
+})
+
+test('large matches count several times against the limit of inherited matches', () => {
+  const named = Array.from({ length: 20 }, (_, at) => route('shop', `r${at}`, 1, [`${at}.test`]))
+  const { served, unsupported } = planOf([route('shop', 'any', 100), ...named])
+  assert.ok(served.length < 1_600, `${served.length} matches`)
+  assert.match(unsupported.join(), /some hostnames get only their own routes/)
+})
