@@ -324,6 +324,20 @@ test('filters change headers, and their values stay text', async () => {
   assert.deepEqual([headers['x-internal'], headers['x-public']], [undefined, 'yes'])
 })
 
+test('the gateway adds no X-Forwarded-For, keeps a given X-Forwarded-Proto, and drops x-envoy headers', async () => {
+  const forwarded = async (sent: Record<string, string>) => {
+    const { headers } = (await ask('/', sent)).seen
+    return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])
+  }
+  assert.deepEqual(await forwarded({}), [undefined, 'http', '15000'])
+  const sent = {
+    'x-forwarded-for': '10.0.0.1',
+    'x-forwarded-proto': 'https',
+    'x-envoy-upstream-rq-timeout-ms': '99000',
+  }
+  assert.deepEqual(await forwarded(sent), ['10.0.0.1', 'https', '15000'])
+})
+
 test('a rewrite replaces the host, the prefix or the path, and keeps the query', async () => {
   const paths = ['/strip.me', '/strip.me/x?q', '/swap', '/swap/x', '/full/x?q']
   const urls = await Promise.all(paths.map(async (path) => (await ask(path)).seen.url))
