@@ -6,6 +6,7 @@
  */
 
 export const LONG_TESTS = [
+  'test/netns/cluster-set.test.ts',
   ...[
     'changes',
     'document',

@@ -1,6 +1,7 @@
 /**
- * The world of service-ports-scenario.ts: two datacenters, the transparent sidecars of two client pods on the newest and
- * the oldest Envoy, and stand-ins for the sidecars of called pods. It changes the process's network namespace.
+ * The world of service-ports-scenario.ts and cluster-set-scenario.ts: two datacenters, the transparent sidecars of two
+ * client pods on the newest and the oldest Envoy, and stand-ins for the sidecars of called pods. It changes the process's
+ * network namespace.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -44,7 +45,7 @@ function redirectClients(): void {
   execFileSync('nft', [`table ip nat { chain output { type nat hook output priority -100; ${rules.join(' ')} }; }`])
 }
 
-async function startDatacenter(name: string, gateway: number): Promise<Datacenter> {
+export async function startDatacenter(name: string, gateway: number): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   const made = await bed.make({ name, ports, ...(name === 'dc1' ? {} : { primaryGateways: ['127.0.0.1:8443'] }) })
@@ -158,11 +159,15 @@ export const publish = (Name: string, more: object, datacenter = world.dc1) => {
 
 /** Sends a request from a client pod, and returns the response's body, or `closed`. */
 export async function call(
-  { network }: Client,
+  { network }: { readonly network: string },
   destination: string,
-  { agent = false, from = 1 }: { readonly agent?: Agent | false; readonly from?: number } = {},
+  {
+    agent = false,
+    from = 1,
+    timeoutMs = 5_000,
+  }: { readonly agent?: Agent | false; readonly from?: number; readonly timeoutMs?: number } = {},
 ): Promise<string> {
-  const options = { agent, localAddress: `${network}.${from}`, signal: AbortSignal.timeout(5_000) }
+  const options = { agent, localAddress: `${network}.${from}`, signal: AbortSignal.timeout(timeoutMs) }
   try {
     const [response] = (await once(request(`http://${destination}/`, options).end(), 'response')) as [IncomingMessage]
     return await text(response)

@@ -1,0 +1,23 @@
+/**
+ * Runs a file of tests in a network namespace of its own, where they can redirect and drop their own connections.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+
+/** Returns the scenario's report. */
+export async function runScenario(file: string, signal: AbortSignal): Promise<string> {
+  // With the variable, the scenario would report in the test runner's binary format.
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const node = [process.execPath, '--test-reporter=spec', join(import.meta.dirname, file)]
+  const scenario = spawn('unshare', ['--net', ...node], { env, signal })
+  const [output, errors, [status]] = await Promise.all([
+    text(scenario.stdout),
+    text(scenario.stderr),
+    once(scenario, 'exit'),
+  ])
+  assert.equal(status, 0, output + errors)
+  return output
+}
