@@ -16,9 +16,11 @@ import (
 // The suite's own -run-test takes one name, and ignores the features of the GatewayClass.
 var only = flag.String("tests", "", "comma-separated names of the tests to run (default: all)")
 
-var forwarder = regexp.MustCompile(`(?m)^ *forward \. .*\n`)
+// Two lines in the Corefile of the suite's DNS forwarder, which only the UDPRoute tests query. `forward` names public
+// resolvers, and the harness's CoreDNS does not start with `whoami`, a plugin that it lacks.
+var forwarder = regexp.MustCompile(`(?m)^ *(forward \. .*|whoami)\n`)
 
-// withoutForwarder serves the suite's manifests, except for the line that makes its CoreDNS query public resolvers.
+// withoutForwarder serves the suite's manifests, except for those two lines.
 type withoutForwarder struct{ fs.FS }
 
 func (manifests withoutForwarder) ReadFile(name string) ([]byte, error) {
