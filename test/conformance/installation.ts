@@ -31,13 +31,20 @@ const ALLOW_ALL = {
   spec: { destination: { name: '*', namespace: '*' }, sources: [{ name: '*', namespace: '*', action: 'allow' }] },
 }
 
+/** A patch for the ProxyDefaults that `hanse k8s federate` creates. MeshFrontend calls the IP address of a pod. */
+const DIALED_DIRECTLY = { spec: { transparentProxy: { dialedDirectly: true } } }
+
 export async function install(clusters: Clusters): Promise<void> {
   const definitions = definitionFiles(clusters)
   for (const context of CONTEXTS) clusters.sh(`kubectl --context ${context} apply --server-side ${definitions}`)
   clusters.write('values.json', VALUES)
   const values = '-primary-values values.json -secondary-values values.json'
   clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
+  // `federate` only warns if it fails to configure DNS, but the tests of clusterset.local depend on it.
+  for (const context of CONTEXTS) clusters.sh(`hanse k8s dns -context ${context}`)
   const primary = new Installation(clusters, 'dc1')
+  clusters.write('patch.json', DIALED_DIRECTLY)
+  clusters.sh(primary.kubectl('patch proxydefaults/global --type merge --patch-file patch.json'))
   clusters.write('allow-all.json', ALLOW_ALL)
   await clusters.until('the intention is admitted', primary.kubectl('apply --filename allow-all.json'))
   clusters.sh(primary.kubectl('wait --for=condition=Synced serviceintentions/allow-all --timeout=120s'))
