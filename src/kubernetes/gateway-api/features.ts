@@ -1,5 +1,6 @@
 /**
  * The features that a GatewayClass lists in `status.supportedFeatures`, by their names in the conformance suite.
+ * Only features whose tests pass are listed. Mesh features do not belong in a GatewayClass.
  */
 import type { ControllerSettings } from '../controller/settings.ts'
 
@@ -17,7 +18,7 @@ const ALWAYS = [
     ...['BackendProtocolH2C', 'BackendProtocolWebSocket', 'BackendRequestHeaderModification', 'BackendTimeout', 'CORS'],
     ...['DestinationPortMatching', 'HostRewrite', 'MethodMatching', 'NamedRouteRule', 'ParentRefPort', 'PathRedirect'],
     ...['PathRewrite', 'PortRedirect', 'QueryParamMatching', 'RequestMirror', 'RequestMultipleMirrors'],
-    ...['RequestPercentageMirror', 'RequestTimeout', 'ResponseHeaderModification', 'SchemeRedirect'],
+    ...['RequestPercentageMirror', 'RequestTimeout', 'ResponseHeaderModification', 'Retry', 'SchemeRedirect'],
   ]),
   ...prefixed('GRPCRoute', ['NamedRouteRule']),
   'ListenerSet',
@@ -31,14 +32,6 @@ const WITH_ALL_NAMESPACES = [
   ...['GatewayBackendClientCertificate', 'GatewayInfrastructure', 'GatewayStaticAddresses'],
 ]
 
-const WITH_MESH_ROUTES = prefixed('Mesh', [
-  ...['ClusterIPMatching', 'ConsumerRoute', 'HTTPRouteBackendRequestHeaderModification', 'HTTPRouteNamedRouteRule'],
-  ...['HTTPRouteQueryParamMatching', 'HTTPRouteRedirectPath', 'HTTPRouteRedirectPort', 'HTTPRouteRewritePath'],
-  'HTTPRouteSchemeRedirect',
-])
-
 /** Sorted by name, as the Gateway API requires. */
-export const supportedFeatures = ({ allNamespaces, meshRoutes }: ControllerSettings['apiGateways']) =>
-  [...ALWAYS, ...(allNamespaces ? WITH_ALL_NAMESPACES : []), ...(meshRoutes ? WITH_MESH_ROUTES : [])]
-    .sort()
-    .map((name) => ({ name }))
+export const supportedFeatures = ({ allNamespaces }: ControllerSettings['apiGateways']) =>
+  [...ALWAYS, ...(allNamespaces ? WITH_ALL_NAMESPACES : [])].sort().map((name) => ({ name }))
