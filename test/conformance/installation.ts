@@ -20,6 +20,7 @@ const VALUES = {
     sidecarProxy: SMALL,
     apiGateway: { enabled: true, allNamespaces: true, meshRoutes: true, managedGatewayClass: SMALL },
     multiClusterServices: { enabled: true },
+    zoneAwareRouting: { enabled: true },
   },
 }
 
