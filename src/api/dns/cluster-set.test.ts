@@ -1,12 +1,109 @@
 /**
- * Tests the SRV records of a headless import at the limits of a DNS message.
+ * Tests the answers in `clusterset.local`.
  */
 import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
 import { test } from 'node:test'
-import { ServiceImport } from '#codec'
+import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { ADMISSION_THRESHOLD } from '#cache'
+import { ServiceExport, ServiceImport, ServiceVirtualIp } from '#codec'
+import { clusterSetAddressName } from '#mesh'
+import { twoDatacenters } from '../testing/fixture.ts'
 import { clusterSetAnswer, clusterSetLookupOf } from './cluster-set.ts'
 import { TYPE } from './message.ts'
 import { addressRecord } from './resolution.ts'
+import { Responder } from './responder.ts'
+import { DEFAULT_DNS_SETTINGS } from './settings.ts'
+
+interface Decoded {
+  readonly ttl: number
+  readonly data: string | { readonly port?: number; readonly target?: string }
+}
+
+const oracle: {
+  encode(packet: object): Buffer
+  decode(message: Buffer): { rcode: string; answers: Decoded[]; authorities: Decoded[] }
+} = createRequire(import.meta.url)('dns-packet')
+
+const port = (Name: string, Protocol: string, Port: number) => ({ Name, Protocol, Port })
+const exportOf = (Name: string, fields: object) =>
+  ServiceExport.fromJson({ Namespace: 'shop', Name, ...fields }, '', { unknownKeys: 'refuse' })
+const CART = exportOf('cart', { Ports: [port('dns', 'TCP', 53), port('udp', 'UDP', 53), port('http', 'TCP', 80)] })
+const DB = exportOf('db', {
+  Headless: true,
+  Ports: [port('sql', 'TCP', 1)],
+  Slices: [
+    { AddressType: 'IPv4', Endpoints: [{ Address: '10.0.0.1', Hostname: 'db-0' }, { Address: '10.0.0.2' }] },
+    { AddressType: 'IPv6', Endpoints: [{ Address: 'fd00::1', Hostname: 'db-0' }] },
+  ].map((slice) => ({ ...slice, Ports: [port('sql', 'TCP', 5432)] })),
+})
+
+test('clusterset.local', async (context) => {
+  const federation = await twoDatacenters()
+  context.after(() => federation.close())
+  const { endpoints, state } = federation.dc1
+  const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
+  const responder = new Responder({ ...base, endpoints, token: () => '' }, DEFAULT_DNS_SETTINGS)
+  /** Returns the response code, and the sorted answers without the domain. */
+  const ask = async (type: string, prefix: string) => {
+    const question = oracle.encode({ id: 1, flags: 0x100, questions: [{ type, name: `${prefix}.clusterset.local` }] })
+    const { rcode, answers, authorities } = oracle.decode((await responder.respond(question, 'udp')) ?? Buffer.alloc(0))
+    if (rcode !== 'REFUSED') assert.deepEqual(new Set([...answers, ...authorities].map(({ ttl }) => ttl)), new Set([5]))
+    const texts = answers.map(({ data }) =>
+      typeof data === 'object' && data.port ? `${data.target}:${data.port}` : data,
+    )
+    return [rcode, ...texts.sort()].join(' ').replaceAll('.shop.svc.clusterset.local', '')
+  }
+  const check = async (rows: readonly (readonly [string, string, string])[]) => {
+    for (const [type, name, expected] of rows) assert.equal(await ask(type, name), expected, `${type} ${name}`)
+  }
+
+  await context.test('is refused in a datacenter without the setting', () => check([['A', 'cart.shop.svc', 'REFUSED']]))
+
+  await state.write((tx) => {
+    tx.putMultiClusterSettings({ Enabled: true })
+    for (const record of [CART, DB]) tx.putServiceExport(record)
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: clusterSetAddressName('shop_cart'), Address: '240.0.0.7' }))
+  })
+
+  await context.test('has the virtual IP and the ports of a ClusterSetIP import', () =>
+    check([
+      ['A', 'Cart.shop.svc', 'NOERROR 240.0.0.7'],
+      ['AAAA', 'cart.shop.svc', 'NOERROR'],
+      ['SRV', 'cart.shop.svc', 'NOERROR cart:53 cart:80'],
+      ['SRV', '_http._tcp.cart.shop.svc', 'NOERROR cart:80'],
+      ['SRV', '_http._udp.cart.shop.svc', 'NXDOMAIN'],
+      ['A', 'dc1.cart.shop.svc', 'NXDOMAIN'],
+      ['A', 'cart.other.svc', 'NXDOMAIN'],
+    ]),
+  )
+
+  await context.test('has the endpoints of a headless import, but no records for one cluster', () =>
+    check([
+      ['A', 'db.shop.svc', 'NOERROR 10.0.0.1 10.0.0.2'],
+      ['AAAA', 'db.shop.svc', 'NOERROR fd00::1'],
+      ['SRV', '_sql._tcp.db.shop.svc', 'NOERROR 10-0-0-2.dc1.db:5432 db-0.dc1.db:5432'],
+      ['A', 'db-0.dc1.db.shop.svc', 'NOERROR 10.0.0.1'],
+      ['A', '10-0-0-2.dc1.db.shop.svc', 'NOERROR 10.0.0.2'],
+      ['A', 'db-0.dc2.db.shop.svc', 'NXDOMAIN'],
+      ['A', 'dc1.db.shop.svc', 'NOERROR'],
+    ]),
+  )
+
+  await context.test('has a schema version, and the names above a Service', () =>
+    check([
+      ['TXT', 'dns-version', 'NOERROR 1.0.0'],
+      ['A', 'shop.svc', 'NOERROR'],
+      ['A', 'cart.shop.pod', 'NXDOMAIN'],
+    ]),
+  )
+
+  await context.test('loses a cached name with its last export', async () => {
+    for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask('A', 'cart.shop.svc')
+    await state.write((tx) => tx.deleteServiceExport('shop/cart'))
+    await check([['A', 'cart.shop.svc', 'NXDOMAIN']])
+  })
+})
 
 function srvTargets(label: string, hostnames: readonly string[], ports: number): readonly string[] {
   const Ports = Array.from({ length: ports }, (_, at) => ({ Name: `p${at}`, Protocol: 'TCP', Port: at + 1 }))

@@ -1,0 +1,174 @@
+/**
+ * Tests the controller against a real server: from a ServiceExport to the ServiceImport, and back to nothing.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../test/support/eventually.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { KubeApi, type KubeObject, type ListOptions, type ObjectMeta, type Resource } from '../api/kube-api.ts'
+import { NAMESPACES, SERVICES } from '../api/resources.ts'
+import { ENDPOINT_SLICES, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
+import { MULTI_CLUSTER_SERVICES, withdrawExports } from './export-writes.ts'
+import { MultiClusterController } from './multi-cluster-controller.ts'
+import { IMPORTED_BY_LABEL, SERVICE_EXPORTS, SERVICE_IMPORTS } from './objects.ts'
+
+/** The fake API server has no label selectors, so the Services' own EndpointSlices are a resource of their own. */
+const SOURCE_SLICES = { ...ENDPOINT_SLICES, plural: 'sourceslices' }
+const selected = (resource: Resource, selector?: string) => (selector === SERVICE_NAME_LABEL ? SOURCE_SLICES : resource)
+const pathOf = ({ group, version, plural }: Resource, name: string) =>
+  `${group === '' ? '/api' : `/apis/${group}`}/${version}/${plural}/${name}`
+
+/** A JSON merge patch (RFC 7386). */
+function patched(value: unknown, patch: unknown): unknown {
+  if (typeof patch !== 'object' || patch === null || Array.isArray(patch)) return patch
+  const fields = new Map(Object.entries(value ?? {}))
+  for (const [key, each] of Object.entries(patch)) {
+    if (each === null) fields.delete(key)
+    else fields.set(key, patched(fields.get(key), each))
+  }
+  return Object.fromEntries(fields)
+}
+
+/** Adds merge patches to the fake API server, and a CRD that lacks the field `ipFamilies`. Ignores namespaces. */
+class Cluster extends KubeApi {
+  readonly kube: KubeServer
+  writes = 0
+
+  constructor(kube: KubeServer) {
+    super(kube.optionsOf('controller'))
+    this.kube = kube
+  }
+
+  read(resource: Resource, name: string) {
+    return JSON.parse(JSON.stringify(this.kube.objects.get(pathOf(resource, name)) ?? null))
+  }
+
+  change(resource: Resource, name: string, patch: object) {
+    const before = this.read(resource, name)
+    const after = patched(before ?? { metadata: { name, ...(resource.namespaced && { namespace: 'shop' }) } }, patch)
+    const text = JSON.stringify(after, (key, value) => (key === 'ipFamilies' ? undefined : value))
+    if (text !== JSON.stringify(before)) this.kube.put(pathOf(resource, name), JSON.parse(text))
+    return this.read(resource, name)
+  }
+
+  override list<T extends KubeObject>(resource: Resource, namespace?: string, options?: ListOptions<T>) {
+    return super.list(selected(resource, options?.labelSelector), namespace, options)
+  }
+
+  override watch<T extends KubeObject>(...[resource, since, options]: Parameters<KubeApi['watch']>) {
+    return super.watch<T>(selected(resource, options.labelSelector), since, options)
+  }
+
+  override async create<T extends KubeObject>(resource: Resource, object: T): Promise<T | undefined> {
+    this.writes++
+    const { name } = object.metadata
+    return this.read(resource, name) === null ? this.change(resource, name, object) : undefined
+  }
+
+  override async merge<T>(resource: Resource, { name }: Pick<ObjectMeta, 'name'>, patch: KubeObject): Promise<T> {
+    this.writes++
+    assert.equal(patch.metadata.resourceVersion, this.read(resource, name)?.metadata.resourceVersion)
+    return this.change(resource, name, patch)
+  }
+
+  override remove(resource: Resource, name: string) {
+    this.writes++
+    return super.remove(resource, name)
+  }
+}
+
+test('the controller', { timeout: 60_000 }, async (context) => {
+  const ending = new AbortController()
+  context.after(() => ending.abort(new Error('the test has ended')))
+  const api = new Cluster(await KubeServer.start(context))
+  context.after(() => api.close())
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const warnings: string[] = []
+  const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) }
+  const dependencies = { api, clock: systemClock, random: systemRandom, log, signal: ending.signal }
+  const options = { datacenter: 'dc1', isInMesh: () => true, onExportChange() {}, onImportChange() {} }
+
+  api.change(NAMESPACES, 'shop', {})
+  for (const name of ['cart', 'taken']) {
+    api.change(SERVICES, name, { spec: { ports: [{ name: 'http', port: 80 }] } })
+    api.change(SERVICE_EXPORTS, name, { spec: { exportedLabels: { team: 'a' } } })
+  }
+  api.change(SOURCE_SLICES, 'cart-1', {
+    metadata: { labels: { [SERVICE_NAME_LABEL]: 'cart' } },
+    ...{ addressType: 'IPv4', ports: [{ name: 'http', port: 8080 }], endpoints: [{ addresses: ['10.0.0.1'] }] },
+  })
+  const foreign = api.change(SERVICE_IMPORTS, 'taken', { spec: { type: 'Headless' } })
+  const controller = new MultiClusterController({ ...options, client: async () => client }, dependencies)
+  const until = (what: string, check: () => void) =>
+    eventually(what, async () => {
+      await controller.reconcileExports()
+      await controller.reconcileImports()
+      check()
+    })
+  const imported = () => api.read(SERVICE_IMPORTS, 'cart')
+  const slices = () =>
+    [...api.kube.objects].flatMap(([path, { metadata }]) =>
+      path.startsWith(pathOf(ENDPOINT_SLICES, '')) ? [api.read(ENDPOINT_SLICES, metadata.name)] : [],
+    )
+
+  await context.test('imports an export, with a virtual IP and an EndpointSlice', async () => {
+    await until('the import is ready', () => assert.equal(imported().status.conditions[0].status, 'True'))
+    const { metadata, spec, status } = imported()
+    assert.match(spec.ips.join(), /^240\.[\d.]+$/)
+    assert.deepEqual([spec.type, spec.ports], ['ClusterSetIP', [{ name: 'http', protocol: 'TCP', port: 80 }]])
+    assert.deepEqual(
+      [metadata.labels, status.clusters],
+      [{ team: 'a', [IMPORTED_BY_LABEL]: 'dc1' }, [{ cluster: 'dc1' }]],
+    )
+    const [slice, ...others] = slices()
+    assert.deepEqual([slice.endpoints[0].addresses, slice.ports[0].port, others], [['10.0.0.1'], 8080, []])
+    assert.equal(slice.metadata.ownerReferences[0].uid, metadata.uid)
+    assert.equal(slice.metadata.labels[SERVICE_NAME_LABEL], undefined, 'kube-proxy would use the slice')
+    assert.equal(api.read(SERVICE_EXPORTS, 'cart').status.conditions[0].reason, 'Valid')
+  })
+
+  await context.test("leaves another implementation's import unchanged, and warns once", () => {
+    assert.deepEqual(api.read(SERVICE_IMPORTS, 'taken'), foreign)
+    assert.equal(warnings.filter((message) => message.includes('ServiceImport')).length, 1)
+  })
+
+  await context.test('stops writing, although the CRD drops a field', async () => {
+    let before = -1
+    await until('a run writes nothing', () => {
+      const isQuiet = api.writes === before
+      before = api.writes
+      assert.ok(isQuiet)
+    })
+  })
+
+  await context.test('removes a label that is no longer exported, but no other', async () => {
+    api.change(SERVICE_IMPORTS, 'cart', { metadata: { labels: { added: 'b' } } })
+    api.change(SERVICE_EXPORTS, 'cart', { spec: null })
+    const labels = { added: 'b', [IMPORTED_BY_LABEL]: 'dc1' }
+    await until('the label is gone', () => assert.deepEqual(imported().metadata.labels, labels))
+  })
+
+  await context.test('deletes nothing before it has heard from the servers', async () => {
+    const started = new MultiClusterController({ ...options, client: () => new Promise(() => {}) }, dependencies)
+    await started.reconcileImports()
+    assert.deepEqual([imported()?.metadata.name, slices().length], ['cart', 1])
+  })
+
+  await context.test('deletes the import and its EndpointSlice with the last export', async () => {
+    api.kube.delete(pathOf(SERVICE_EXPORTS, 'cart'))
+    await until('both are gone', () => assert.deepEqual([imported(), slices()], [null, []]))
+    assert.deepEqual(api.read(SERVICE_IMPORTS, 'taken'), foreign)
+  })
+
+  await context.test('withdraws the exports when the setting is turned off', async () => {
+    const stored = async () => {
+      const { Enabled, Exports, Imports } = await client.get(MULTI_CLUSTER_SERVICES)
+      return [Enabled, Exports?.length ?? 0, Imports?.length ?? 0]
+    }
+    assert.deepEqual(await stored(), [true, 1, 1])
+    await withdrawExports(client, false)
+    assert.deepEqual(await stored(), [false, 0, 0])
+  })
+})
