@@ -29,6 +29,7 @@ export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
+export { gatewayKeysName } from './names.ts'
 export {
   ACCOUNT_BIND_NAME,
   isAccountRule,

@@ -43,3 +43,9 @@ function objectNameProblem(name: string, limit: number): string | undefined {
 function lengthProblem(name: string, limit: number): string | undefined {
   return name.length > limit ? `invalid Name. It has ${name.length} characters and the limit is ${limit}` : undefined
 }
+
+/**
+ * The name on which a token needs `service:write` to get the private keys of a Gateway in the release's namespace. The
+ * slash keeps every service identity from granting it.
+ */
+export const gatewayKeysName = (gateway: string): string => `${gateway}/private-keys`

@@ -8,6 +8,7 @@
  * - upstreams: the queries; see upstream-watch.ts
  * - leaf certificate and roots: this server's certificates and the CA
  */
+import type { Authorizer } from '#acl'
 import { trustDomainOf } from '#ca'
 import type { Mesh, ServiceConfigResponse } from '#codec'
 import { clusterSetService, entrySource, gatewayLinks } from '#endpoints'
@@ -29,6 +30,7 @@ import {
   type UpstreamContext,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
+import { withPermittedKeys } from './gateway-keys.ts'
 import { LeafWatch } from './leaf-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -57,13 +59,14 @@ export class IngressWatch {
   /** @throws CA_NOT_READY until the CA is initialized */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
     const { datacenter } = this.#factory.here
+    const { allows, key } = await this.#factory.rights()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
       resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
     )
     const context = { datacenter, trustDomain, proxy, defaults, node }
-    const plan = this.#plan.get([trustDomain, proxy, defaults, node], (tx) => planOf(tx, kind, context))
+    const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) => planOf(tx, kind, context, allows))
     this.#leafs.keepOnly([proxy.Service])
     const [leaf, built] = await Promise.all([this.#leafs.get(proxy.Service), this.#upstreams.build(plan.queries)])
     const upstreams = built.filter((each) => !isMissingBackend(each))
@@ -90,6 +93,7 @@ function planOf(
   tx: ReadTx,
   kind: IngressConfig['Kind'],
   context: UpstreamContext & Pick<ServiceInstance, 'node'>,
+  allows: Authorizer,
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
@@ -99,7 +103,9 @@ function planOf(
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
     const resolve = routeTargetResolver(context, tx, (service) => clusterSetService(tx, context.datacenter, service))
-    return kubernetesGatewayPlan({ ...context, gateway, routes, entries, resolve })
+    const permitted = withPermittedKeys(gateway, allows)
+    const plan = kubernetesGatewayPlan({ ...context, gateway: permitted.gateway, routes, entries, resolve })
+    return { ...plan, unsupported: [...plan.unsupported, ...permitted.warnings] }
   }
   const links = gatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
   return ingressPlan({ ...context, entry: tx.configEntries.get(kind, name), links })

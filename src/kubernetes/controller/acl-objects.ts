@@ -7,7 +7,7 @@
  * owns by their description. Names are not enough for that, because some are derived from Gateway names, which users
  * choose.
  */
-import { ACCOUNT_BIND_NAME, POD_POLICY_NAME } from '#acl'
+import { ACCOUNT_BIND_NAME, gatewayKeysName, POD_POLICY_NAME } from '#acl'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
 import { type ControllerSettings, type EdgeGateway, isInvited, isSecondary, mayFederate } from './settings.ts'
@@ -27,6 +27,8 @@ export interface NamedObject {
 
 export interface PolicyObject extends NamedObject {
   readonly Rules: string
+  /** The rules that go with `earlierDescription`, if they differ from `Rules`. */
+  readonly earlierRules?: string
   /** The datacenters in which the policy applies; by default all. */
   readonly Datacenters?: readonly string[]
 }
@@ -197,7 +199,10 @@ export function gatewayAcl(
     Description: `${object.Description}, managed for a Kubernetes Gateway`,
     earlierDescription: object.Description,
   })
-  return { ...acl, policy: marked(acl.policy), role: marked(acl.role) }
+  // Only with `allNamespaces` does a gateway's record contain private keys.
+  const keys = settings.apiGateways.allNamespaces ? [gatewayKeysName(gateway.name)] : []
+  const policy = { ...acl.policy, Rules: edgeGatewayRules(gateway.name, keys), earlierRules: acl.policy.Rules }
+  return { ...acl, policy: marked(policy), role: marked(acl.role) }
 }
 
 /** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */

@@ -124,6 +124,18 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     assert.deepEqual(await snapshot(), before)
   })
 
+  await context.test("with allNamespaces, a gateway's policy also grants its private keys", async () => {
+    const before = await snapshot()
+    const { Name, Rules } = gatewayAcl(settings, gateway('old')).policy
+    assert.doesNotMatch(Rules, /private-keys/)
+    await put('policy', { Name, Description: `${Name} Token Policy`, Rules })
+    const everywhere = { ...settings, apiGateways: { ...settings.apiGateways, allNamespaces: true } }
+    await reconcileApiGatewayAcl(client, everywhere, [gateway('old')])
+    assert.match((await client.get(policyNamed(Name))).Rules, /service "old\/private-keys" { policy = "write" }/)
+    await reconcile()
+    assert.deepEqual(await snapshot(), before)
+  })
+
   await context.test('a Gateway whose names are all taken does not block the next one', async () => {
     await put('policy', { Name: 'billing-policy-k8s', Rules: KEYS })
     await assert.rejects(reconcile('billing', 'shop'), { code: 'ACL_NAME_TAKEN' })

@@ -89,6 +89,11 @@ async function slotOf<T extends { readonly Description: string }>(
   return { stored: undefined, name: free }
 }
 
+const hasEarlierRules =
+  ({ Rules, earlierRules = Rules }: PolicyObject) =>
+  (stored: { readonly Rules: string }): boolean =>
+    stored.Rules === earlierRules
+
 function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean {
   const linked = new Set((Policies ?? []).map(({ Name }) => Name))
   return linked.size === names.length && names.every((name) => linked.has(name))
@@ -101,7 +106,7 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  */
 export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
   const { Description, Rules, Datacenters } = wanted
-  const { stored, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
+  const { stored, name } = await slotOf(client, wanted, policyNamed, hasEarlierRules(wanted))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
   const body = { Name: name, Description, Rules, Datacenters }
   if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
@@ -192,7 +197,7 @@ async function deleteGatewayAcl(
   rule: ACLBindingRule,
 ): Promise<void> {
   const wanted = gatewayAcl(settings, { kind: 'api-gateway', name })
-  const policy = await slotOf(client, wanted.policy, policyNamed, ({ Rules }) => Rules === wanted.policy.Rules)
+  const policy = await slotOf(client, wanted.policy, policyNamed, hasEarlierRules(wanted.policy))
   const linked = policy.stored === undefined ? [] : [policy.stored.Name]
   const role = await slotOf(client, wanted.role, roleNamed, (stored) => linksExactly(stored, linked))
   if (role.stored !== undefined) await client.expect('DELETE', `/v1/acl/role/${role.stored.ID}`)
