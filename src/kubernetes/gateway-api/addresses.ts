@@ -36,8 +36,11 @@ const isPrivate = createCidrMatcher([
   'fc00::/7',
 ])
 
+/** Node accepts a zone, but Kubernetes does not, and `SocketAddress` throws for some addresses that have one. */
+const isAddress = (text: string): boolean => isIP(text) !== 0 && !text.includes('%')
+
 const canonical = (address: string): string =>
-  isIPv6(address) ? new SocketAddress({ address, family: 'ipv6' }).address : address
+  isAddress(address) && isIPv6(address) ? new SocketAddress({ address, family: 'ipv6' }).address : address
 
 /**
  * @param assigned - the addresses of the gateway's Service
@@ -58,14 +61,14 @@ export function planAddresses(
   const missingIps = ips.filter((ip) => missing.some(({ value }) => value === ip))
   if (!mayRequest) {
     // The Service would get a public address by default.
-    if (missingIps.some((ip) => isPrivate?.(ip))) {
+    if (missingIps.some((ip) => isAddress(ip) && isPrivate?.(ip))) {
       const remedy = 'request an internal load balancer in spec.infrastructure.annotations'
       return { rejection: `a private address in spec.addresses is not supported: ${remedy}` }
     }
     const unusable = `spec.addresses has no effect: the gateway is served at the address of its Service, not at ${first?.value}`
     return first && assigned.length > 0 ? { unusable } : {}
   }
-  const invalid = ips.find((ip) => isIP(ip) === 0)
+  const invalid = ips.find((ip) => !isAddress(ip))
   if (invalid !== undefined) return { rejection: `"${invalid}" is not an IP address` }
   if (ips.length > 1 && missingIps.length > 0) {
     const unusable = `a Service can request only one address, and it does not have ${missingIps.join(' and ')}`

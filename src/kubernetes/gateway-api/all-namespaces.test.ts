@@ -199,6 +199,14 @@ test('a gateway with a static address runs at that address or not at all', () =>
   assert.deepEqual(outcome(['10.0.0.7', '10.0.0.8'], []), [undefined, 'all', UNUSABLE])
 })
 
+test('an address with a zone affects only its own Gateway', () => {
+  const addresses = [{ value: '1111:2222:3333:4444:5555:6666:123.123.123.123%a' }]
+  const gateways = [gateway({ addresses }, 'a'), gateway({ addresses }, 'b', 'consul'), gateway({}, 'c')]
+  const { gateways: plans, records } = planned(gateway(), { gateways })
+  assert.match(plans.find(({ name }) => name === 'shop_a')?.problem ?? '', /is not an IP address/)
+  assert.deepEqual(records.map(({ Service }) => Service).sort(), ['b', 'shop_c'])
+})
+
 test('Programmed waits for the servers, but is not withdrawn by a controller that has not reached them yet', () => {
   const { plan, status } = planned(gateway())
   const programmed = (source: Gateway) =>
