@@ -173,6 +173,13 @@ test('a listener with precedence keeps its hostname, even while its certificate 
   assert.deepEqual([status.attachedListenerSets, reasons(status)], [1, ''])
 })
 
+test('an invalid hostname rejects only its listener', () => {
+  const sets = [listenerSet('a', 1, [http('long', `${'a'.repeat(64)}.test`), http('short', '*.a.test')])]
+  const { names, statuses, status } = withSets(FROM_ALL, sets)
+  assert.deepEqual([names, reasons(status)], [['http', 'shop/a/short'], ''])
+  assert.match(statuses[0]?.listeners.map(reasons)[0] ?? '', /^Accepted=False:UnsupportedValue/)
+})
+
 test("a ListenerSet can neither use its Gateway's grants nor make its Gateway too large", () => {
   const sets = [listenerSet('a', 1, [https('a', { namespace: 'vault' })])]
   assert.deepEqual(withSets(FROM_ALL, sets, { grants: [grant('Gateway', 'vault')] }).names, ['http'])

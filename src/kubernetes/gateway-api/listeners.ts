@@ -2,7 +2,7 @@
  * Validates the listeners of a Gateway or ListenerSet, resolves their certificates, and finds their conflicts. No I/O.
  */
 import type { GatewayCertificate } from '#codec'
-import { hostnameCovers } from '#mesh'
+import { hostNameProblem, hostnameCovers } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
   type CertificateObjects,
@@ -52,6 +52,10 @@ const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protoco
 
 export const isSupported = (listener: GatewayListener): boolean =>
   PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || (listener.tls?.mode ?? 'Terminate') === 'Terminate')
+
+/** The CRDs allow hostnames that DNS does not, such as those with a label of more than 63 characters. */
+export const hostnameProblemOf = ({ hostname }: GatewayListener): string | undefined =>
+  hostname ? hostNameProblem(hostname, { wildcard: true }) : undefined
 
 export const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
@@ -144,6 +148,8 @@ function* fieldProblems(listener: GatewayListener): Generator<Condition> {
     const use = port === SIDECAR_PORTS.ready ? 'readiness probe' : 'admin interface'
     yield condition('Accepted', false, 'PortUnavailable', `port ${port} is reserved for the gateway's ${use}`)
   }
+  const badHostname = hostnameProblemOf(listener)
+  if (badHostname !== undefined) yield condition('Accepted', false, 'UnsupportedValue', `hostname ${badHostname}`)
   const [field] =
     !hasTls(listener) && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)

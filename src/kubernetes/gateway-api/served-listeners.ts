@@ -4,7 +4,7 @@
 import { type GatewayCertificate, KubernetesListener } from '#codec'
 import { hostnameCovers } from '#mesh'
 import { TOO_MANY_LISTENERS } from './listener-sets.ts'
-import { isHttp, isServed, type ListenerPlan, versionsOf } from './listeners.ts'
+import { hostnameProblemOf, isHttp, isServed, type ListenerPlan, versionsOf } from './listeners.ts'
 
 /** A listener of the gateway, and the listener whose protocol and TLS settings it has. */
 export interface ServedListener {
@@ -25,6 +25,7 @@ export function servedListeners(all: readonly ListenerPlan[], canServe = isServe
     if (canServe(plan)) return [{ plan, source: plan }]
     const { hostname, port } = plan.listener
     if (hostname === undefined || hosts.has(`${hostname}:${port}`) || !claimsHostname(plan)) return []
+    if (hostnameProblemOf(plan.listener) !== undefined) return []
     hosts.add(`${hostname}:${port}`)
     const source = served.find(
       ({ listener }) => listener.port === port && isHttp(listener) && hostnameCovers(listener.hostname ?? '', hostname),
