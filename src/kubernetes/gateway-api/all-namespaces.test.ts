@@ -125,6 +125,14 @@ test('a listener that needs client certificates is served with a valid CA or not
   )
 })
 
+test("a listener can have the port of Envoy's admin interface, but not that of the readiness probe", () => {
+  const { records } = planned(gateway({ listeners: [19_000, 20_600].map((port) => ({ ...http(`p${port}`), port })) }))
+  assert.deepEqual(
+    records[0]?.Listeners?.map(({ Port }) => Port),
+    [19_000],
+  )
+})
+
 test('an invalid backend client certificate is reported, and the gateway is still served', () => {
   const withClient = (name: string) => planned(gateway({ tls: { backend: { clientCertificateRef: { name } } } }))
   assert.equal(withClient('cert').records[0]?.ClientCertificate, 'shop/cert')

@@ -144,9 +144,8 @@ function* fieldProblems(listener: GatewayListener): Generator<Condition> {
     const what = PROTOCOLS.has(protocol) ? `tls.mode "${tls?.mode}"` : `protocol "${protocol}"`
     return yield unsupported('UnsupportedProtocol', what)
   }
-  if (port === SIDECAR_PORTS.ready || port === SIDECAR_PORTS.admin) {
-    const use = port === SIDECAR_PORTS.ready ? 'readiness probe' : 'admin interface'
-    yield condition('Accepted', false, 'PortUnavailable', `port ${port} is reserved for the gateway's ${use}`)
+  if (port === SIDECAR_PORTS.ready) {
+    yield condition('Accepted', false, 'PortUnavailable', `port ${port} is reserved for the gateway's readiness probe`)
   }
   const badHostname = hostnameProblemOf(listener)
   if (badHostname !== undefined) yield condition('Accepted', false, 'UnsupportedValue', `hostname ${badHostname}`)
