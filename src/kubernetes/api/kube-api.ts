@@ -91,7 +91,7 @@ const WATCH_TIMEOUT_SECONDS = 240
 const DEFAULT_PAGE_SIZE = 500
 /** Maximum size of one API response. A list response holds many objects, each of up to 1.5 MiB. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
-const FIELD_MANAGER = 'hanse'
+export const FIELD_MANAGER = 'hanse'
 
 /** Reads, watches and writes Kubernetes objects. */
 export class KubeApi {

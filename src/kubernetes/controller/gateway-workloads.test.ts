@@ -108,3 +108,24 @@ test('the controller asks only for the permitted Secrets, and follows one that i
   )
   assert.deepEqual([...new Set(asked)].sort(), expected)
 })
+
+test("a ListenerSet whose Gateway is gone loses its status, unless it is another controller's", async (context) => {
+  const { kube, start } = await cluster(context)
+  const managers = { ours: 'hanse', theirs: 'other' }
+  for (const [name, manager] of Object.entries(managers)) {
+    const metadata = { name, namespace: 'shop', managedFields: [{ manager }] }
+    const status = { conditions: [{ type: 'Accepted', status: 'True' }], listeners: [{ name: 'http' }] }
+    kube.put(`${GROUP}/listenersets/${name}`, {
+      metadata,
+      spec: { parentRef: { name: 'gone' }, listeners: [HTTP] },
+      status,
+    })
+  }
+  const { workloads, plan } = await start()
+  await plan()
+  await workloads.updateStatus()
+  const statusOf = (name: string) =>
+    JSON.stringify(kube.objects.get(`${GROUP}/namespaces/shop/listenersets/${name}/status`) ?? null)
+  assert.match(statusOf('ours'), /"type":"Accepted","status":"False","reason":"ParentNotAccepted".*"listeners":\[\]/)
+  assert.equal(statusOf('theirs'), 'null')
+})

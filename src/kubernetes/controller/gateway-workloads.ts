@@ -3,7 +3,7 @@
  */
 import { messageOf } from '#base'
 import type { InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { FIELD_MANAGER, type KubeObject, type Resource } from '../api/kube-api.ts'
 import { isReady, kubeTime, SECRETS } from '../api/resources.ts'
 import { namingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
@@ -11,9 +11,10 @@ import { addressesOf } from '../gateway-api/addresses.ts'
 import { CA_KEY, CERTIFICATE_KEYS, CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { entryKey } from '../gateway-api/entries.ts'
 import { type Placement, shortened } from '../gateway-api/gateway-names.ts'
+import { parentKeyOf } from '../gateway-api/listener-sets.ts'
 import { byAge, GATEWAYS, type Gateway, LISTENER_SETS, type ListenerSet } from '../gateway-api/objects.ts'
 import { type GatewayApiObjects, type GatewayApiPlan, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
-import { type GatewayState, gatewayStatus, listenerSetStatus } from '../gateway-api/statuses.ts'
+import { type GatewayState, gatewayStatus, listenerSetStatus, orphanStatus } from '../gateway-api/statuses.ts'
 import { GATEWAY_UID_ANNOTATION, portsOf } from '../gateway-api/workloads.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { reservedNameReason } from '../registration/pod-authorization.ts'
@@ -34,6 +35,7 @@ export interface WantedGateway extends EdgeGateway {
 }
 
 const stays = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp === undefined
+const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
 
 export class GatewayWorkloads {
   readonly #settings: ControllerSettings
@@ -45,6 +47,7 @@ export class GatewayWorkloads {
   readonly #secrets: ReferencedObjects
   readonly #configMaps: ReferencedObjects
   #plans: readonly GatewayPlan[] = []
+  #orphans: readonly ListenerSet[] = []
   /** The identities of the gateways whose configuration the servers have. */
   #published: ReadonlySet<string> = new Set()
   /** Why the API server refused a gateway's objects in the last run, by identity. */
@@ -86,11 +89,13 @@ export class GatewayWorkloads {
       configMapOf: this.#configMaps.get,
       rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
     }
+    const orphans = this.#findOrphans()
     for (;;) {
       const plan = planGateways(objects)
       const settled = await Promise.all([this.#secrets.settle(), this.#configMaps.settle()])
       if (settled.includes(false)) continue
       this.#plans = plan.gateways
+      this.#orphans = orphans
       return plan
     }
   }
@@ -139,7 +144,17 @@ export class GatewayWorkloads {
         refusals.push(await writeStatus(api, LISTENER_SETS, set.listenerSet, listenerSetStatus(set, plan, state, now)))
       }
     }
+    for (const set of this.#orphans) refusals.push(await writeStatus(api, LISTENER_SETS, set, orphanStatus(set, now)))
     for (const refusal of refusals) if (refusal) throw refusal
+  }
+
+  /** The ListenerSets without a Gateway that have a status from Hanse. The others may await another controller. */
+  #findOrphans(): readonly ListenerSet[] {
+    const gateways = new Set(this.#gateways.all.filter(stays).map(keyOf))
+    return this.#listenerSets.all.filter((set) => {
+      const [parent, managers] = [parentKeyOf(set), set.metadata.managedFields ?? []]
+      return parent !== '' && !gateways.has(parent) && managers.some(({ manager }) => manager === FIELD_MANAGER)
+    })
   }
 
   #stateOf({ gateway, name, placement }: GatewayPlan): GatewayState {

@@ -94,6 +94,17 @@ export function listenerSetStatus(set: ListenerSetPlan, plan: GatewayPlan, state
   return statusOf(set.listenerSet, conditions, set.listeners, plan, state, now)
 }
 
+/** The status of a ListenerSet whose Gateway does not exist. */
+export function orphanStatus({ metadata, status }: ListenerSet, now: string): ListenersStatus {
+  const accepted = condition('Accepted', false, 'ParentNotAccepted', 'the Gateway does not exist')
+  const conditions = withTransitionTimes(
+    [accepted, notProgrammed(accepted.reason, accepted.message)],
+    (status as Partial<ListenersStatus> | undefined)?.conditions,
+    { now, generation: metadata.generation ?? 0 },
+  )
+  return { conditions, listeners: [] }
+}
+
 /** Only a Gateway has reasons about addresses and resources. */
 const asPending = (programmed: Condition): Condition =>
   programmed.status === 'True' || programmed.reason === 'Invalid' ? programmed : { ...programmed, reason: 'Pending' }
