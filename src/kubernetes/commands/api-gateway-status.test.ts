@@ -15,7 +15,7 @@ async function linesFor(objects: Readonly<Record<string, readonly object[]>>): P
     const reason = `error: the server doesn't have a resource type "${plural}"`
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
   }
-  const findings = await apiGatewayFindings({ apiGateways: { className: 'consul' } }, { get })
+  const findings = await apiGatewayFindings({ release: 'consul', apiGateways: { className: 'consul' } }, { get })
   return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`)
 }
 

@@ -4,6 +4,7 @@
 import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
+import { isOwnClass } from '../gateway-api/class-owner.ts'
 import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -48,7 +49,10 @@ const nameOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${me
 
 /** Checks the status of all Gateway API objects that belong to this Helm release. */
 export async function apiGatewayFindings(
-  { apiGateways }: { readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'className'> },
+  {
+    apiGateways,
+    release,
+  }: { readonly release: string; readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'className'> },
   tools: Pick<ClusterTools, 'get'>,
 ): Promise<readonly Finding[]> {
   const unreadable: Finding[] = []
@@ -59,8 +63,8 @@ export async function apiGatewayFindings(
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
-  const classes = (objects.get('GatewayClass') ?? []).filter(({ spec }) => spec?.controllerName === CONTROLLER_NAME)
-  const foreign = foreignClassFindings(apiGateways.className, objects.get('GatewayClass') ?? [])
+  const classes = (objects.get('GatewayClass') ?? []).filter((each) => isOwnClass(each, release))
+  const foreign = foreignClassFindings(apiGateways.className, release, objects.get('GatewayClass') ?? [])
   const classNames = [
     ...(foreign.length > 0 ? [] : [apiGateways.className]),
     ...classes.map(({ metadata }) => metadata.name),

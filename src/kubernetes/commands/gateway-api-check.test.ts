@@ -7,13 +7,16 @@ import { kubernetesError } from '../errors.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 
-async function linesFor(controllerName: string | undefined, enabled = true): Promise<string> {
+async function linesFor(controllerName: string | undefined, enabled = true, release = 'consul'): Promise<string> {
   const get = async <T>() => {
-    if (controllerName) return { items: [{ metadata: { name: 'consul' }, spec: { controllerName } }] } as T
+    if (controllerName)
+      return {
+        items: [{ metadata: { name: 'consul', labels: { app: 'consul', release } }, spec: { controllerName } }],
+      } as T
     const reason = `error: the server doesn't have a resource type "gatewayclasses"`
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
   }
-  const findings = await checkGatewayApi({ apiGateways: { enabled, className: 'consul' } }, { get })
+  const findings = await checkGatewayApi({ release: 'consul', apiGateways: { enabled, className: 'consul' } }, { get })
   return findings.map(({ level, text }) => `${level}: ${text}`).join('\n')
 }
 
@@ -21,5 +24,6 @@ test("missing CRDs and another product's GatewayClass are warnings, if API gatew
   assert.match(await linesFor(undefined), /^warning: the CRDs are not installed/)
   assert.match(await linesFor('example.com/other'), /^warning: GatewayClass "consul" belongs to .* example.com\/other/)
   assert.equal(await linesFor(CONTROLLER_NAME), '')
+  assert.match(await linesFor(CONTROLLER_NAME, true, 'second'), /belongs to the release "second"/)
   assert.equal(await linesFor(undefined, false), '')
 })

@@ -3,15 +3,18 @@
  * prevents an installation, so the findings are warnings.
  */
 import { messageOf } from '#base'
-import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
+import { type ClassObject, otherReleaseOf } from '../gateway-api/class-owner.ts'
 import type { GatewayClass } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { listGatewayApi } from './gateway-api-objects.ts'
 
-type Settings = { readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'enabled' | 'className'> }
+type Settings = {
+  readonly release: string
+  readonly apiGateways: Pick<ControllerSettings['apiGateways'], 'enabled' | 'className'>
+}
 
 const what = 'Gateway API'
 
@@ -22,7 +25,7 @@ export async function checkGatewayApi(
   if (!settings.apiGateways.enabled) return []
   try {
     const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
-    if (classes !== undefined) return foreignClassFindings(settings.apiGateways.className, classes)
+    if (classes !== undefined) return foreignClassFindings(settings.apiGateways.className, settings.release, classes)
     const hint = 'install them now or later: https://gateway-api.sigs.k8s.io/guides/'
     return [{ level: 'warning', what, text: 'the CRDs are not installed, and API gateways wait for them', hint }]
   } catch (error) {
@@ -30,13 +33,17 @@ export async function checkGatewayApi(
   }
 }
 
-/** Reports that another controller has the name of the release's GatewayClass. */
+/** Reports that another controller or release has the name of the release's GatewayClass. */
 export function foreignClassFindings(
   className: string,
-  classes: readonly (KubeObject & { readonly spec?: { readonly controllerName?: string } })[],
+  release: string,
+  classes: readonly ClassObject[],
 ): readonly Finding[] {
-  const controller = classes.find(({ metadata }) => metadata.name === className)?.spec?.controllerName
-  if (controller === undefined || controller === CONTROLLER_NAME) return []
-  const text = `GatewayClass "${className}" belongs to the controller ${controller}, which keeps its Gateways`
+  const found = classes.find(({ metadata }) => metadata.name === className)
+  if (found === undefined) return []
+  const [controller = CONTROLLER_NAME, other] = [found.spec?.controllerName, otherReleaseOf(found, release)]
+  if (controller === CONTROLLER_NAME && other === undefined) return []
+  const owner = controller === CONTROLLER_NAME ? `the release "${other}"` : `the controller ${controller}`
+  const text = `GatewayClass "${className}" belongs to ${owner}, which keeps its Gateways`
   return [{ level: 'warning', what, text, hint: 'choose another name with connectInject.apiGateway.className' }]
 }

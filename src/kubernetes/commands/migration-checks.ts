@@ -8,6 +8,7 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
 import { namingOf } from '../definitions/naming.ts'
+import { isOwnClass } from '../gateway-api/class-owner.ts'
 import { placementOf } from '../gateway-api/gateway-names.ts'
 import type { Gateway, GatewayClass } from '../gateway-api/objects.ts'
 import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
@@ -72,7 +73,7 @@ function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNam
 }
 
 async function gatewayApiObjects(
-  { name: prefix, namespace, apiGateways }: ControllerSettings,
+  { name: prefix, namespace, release, apiGateways }: ControllerSettings,
   tools: ClusterTools,
 ): Promise<Partial<MigrationObjects>> {
   const [classes = [], gateways = [], routes] = await Promise.all([
@@ -86,7 +87,7 @@ async function gatewayApiObjects(
       .map((route) => ({ kind, route }))
   const isServed = ({ spec: { gatewayClassName: name } }: Gateway) => {
     const found = classes.find(({ metadata }) => metadata.name === name)
-    return found ? found.spec.controllerName === CONTROLLER_NAME : name === apiGateways.className
+    return found ? isOwnClass(found, release) : name === apiGateways.className
   }
   const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
   return {

@@ -88,7 +88,7 @@ export class ApiGateways {
   async updateRouteStatus(): Promise<void> {
     if (this.#plan === undefined) return
     const routes = this.#plan.routes.map((plan) => withRejection(plan, this.#rejectionOf(plan)))
-    await this.#routes.updateStatus({ routes, policies: this.#plan.policies })
+    await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
   }
 
   /** Writes the planned config entries to the primary datacenter, and deletes obsolete ones. */

@@ -125,15 +125,26 @@ export class GatewayApiRoutes {
     if (this.#serviceParents.setRecords(recordsOf)) this.#onChange()
   }
 
-  /** @throws the first error, after trying all objects */
-  async updateStatus({ routes, policies }: RoutesPlan): Promise<void> {
+  /**
+   * @param theirs - the parents that other releases serve
+   * @throws the first error, after trying all objects
+   */
+  async updateStatus({ routes, policies }: RoutesPlan, theirs: ReadonlySet<string>): Promise<void> {
     const { api, clock } = this.#dependencies
     const now = kubeTime(clock.wallMs())
     const updates = [
       ...routes
         .filter(({ isPending }) => !isPending)
-        .map((plan) => ({ informer: this.#routes[plan.kind], object: plan.route, status: routeStatus(plan, now) })),
-      ...policies.map((plan) => ({ informer: this.#policies, object: plan.policy, status: policyStatus(plan, now) })),
+        .map((plan) => ({
+          informer: this.#routes[plan.kind],
+          object: plan.route,
+          status: routeStatus(plan, now, theirs),
+        })),
+      ...policies.map((plan) => ({
+        informer: this.#policies,
+        object: plan.policy,
+        status: policyStatus(plan, now, theirs),
+      })),
     ].filter(({ status }) => status !== undefined)
     const failures: unknown[] = []
     await forEachConcurrently(updates, async ({ informer: { resource }, object, status }) => {

@@ -3,9 +3,10 @@
  */
 import type { InformerDependencies } from '../api/informer.ts'
 import { kubeTime } from '../api/resources.ts'
+import { isOwnClass, otherReleaseOf } from '../gateway-api/class-owner.ts'
 import { supportedFeatures } from '../gateway-api/features.ts'
 import { acceptedCondition, condition, GATEWAY_CLASSES, type GatewayClass } from '../gateway-api/objects.ts'
-import { CONTROLLER_NAME, type ListenersStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
+import { type ListenersStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
 import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
 import { writeStatus } from './gateway-status-writer.ts'
 import type { ControllerSettings } from './settings.ts'
@@ -15,20 +16,31 @@ const FEATURES_RETRY_MS = 10 * 60_000
 
 export class GatewayClasses {
   readonly #settings: ControllerSettings['apiGateways']
+  readonly #release: string
   readonly #dependencies: InformerDependencies
   readonly #classes: DiscoveredInformer<GatewayClass>
   #featuresRefusedMs = Number.NEGATIVE_INFINITY
 
-  constructor({ apiGateways }: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
+  constructor(
+    { apiGateways, release }: ControllerSettings,
+    dependencies: InformerDependencies,
+    informers: GatewayApiInformers,
+  ) {
     this.#settings = apiGateways
+    this.#release = release
     this.#dependencies = dependencies
     this.#classes = informers.discover(GATEWAY_CLASSES)
   }
 
-  /** Whether a class names this controller. The chart's class counts even while it is missing. */
+  /** Whether this release serves a class. The chart's class counts even while it is missing. */
   isOwn(name: string): boolean {
     const found = this.#classes.get(name)
-    return found ? found.spec.controllerName === CONTROLLER_NAME : name === this.#settings.className
+    return found ? isOwnClass(found, this.#release) : name === this.#settings.className
+  }
+
+  isOfOtherRelease(name: string): boolean {
+    const found = this.#classes.get(name)
+    return found !== undefined && otherReleaseOf(found, this.#release) !== undefined
   }
 
   /** Why a class is not accepted. Its parameters may restrict access, but the Helm values replace those of the chart's. */
@@ -41,7 +53,7 @@ export class GatewayClasses {
   async updateStatus(): Promise<readonly Error[]> {
     const { api, clock } = this.#dependencies
     const refusals: Error[] = []
-    for (const each of this.#classes.all.filter(({ spec }) => spec.controllerName === CONTROLLER_NAME)) {
+    for (const each of this.#classes.all.filter((each) => isOwnClass(each, this.#release))) {
       const problem = this.problemOf(each.metadata.name)
       const conditions = withTransitionTimes(
         [problem === undefined ? acceptedCondition() : condition('Accepted', false, 'InvalidParameters', problem)],

@@ -129,3 +129,28 @@ test("a ListenerSet whose Gateway is gone loses its status, unless it is another
   assert.match(statusOf('ours'), /"type":"Accepted","status":"False","reason":"ParentNotAccepted".*"listeners":\[\]/)
   assert.equal(statusOf('theirs'), 'null')
 })
+
+test('a class that is labeled with another release is left to that release', async (context) => {
+  const { kube, put, start } = await cluster(context)
+  const classes = {
+    consul: { app: 'consul', release: 'second' },
+    ours: { app: 'consul', release: 'consul' },
+    packaged: { release: 'infrastructure' },
+  }
+  for (const [name, labels] of Object.entries(classes)) {
+    kube.put(`${GROUP}/gatewayclasses/${name}`, {
+      metadata: { name, labels },
+      spec: { controllerName: CONTROLLER_NAME },
+    })
+    put(`${GROUP}/gateways`, `of-${name}`, 1, { spec: { gatewayClassName: name, listeners: [HTTP] } })
+  }
+  put(`${GROUP}/listenersets`, 'more', 1, { spec: { parentRef: { name: 'of-consul' }, listeners: [HTTP] } })
+  const { workloads, plan } = await start()
+  assert.deepEqual(
+    (await plan()).gateways.map(({ name }) => name),
+    ['shop_of-ours', 'shop_of-packaged'],
+  )
+  assert.deepEqual([...workloads.parentsOfOtherReleases()], ['Gateway/shop/of-consul', 'ListenerSet/shop/more'])
+  await workloads.updateStatus()
+  assert.equal(kube.objects.has(`${GROUP}/gatewayclasses/consul/status`), false)
+})

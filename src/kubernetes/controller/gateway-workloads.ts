@@ -148,6 +148,14 @@ export class GatewayWorkloads {
     for (const refusal of refusals) if (refusal) throw refusal
   }
 
+  /** The Gateways and ListenerSets that other releases serve, as `KIND/NAMESPACE/NAME`. */
+  parentsOfOtherReleases(): ReadonlySet<string> {
+    const isTheirs = ({ spec }: Gateway) => this.#classes.isOfOtherRelease(spec.gatewayClassName)
+    const gateways = new Set(this.#gateways.all.filter(isTheirs).map(keyOf))
+    const sets = this.#listenerSets.all.filter((set) => gateways.has(parentKeyOf(set)))
+    return new Set([...[...gateways].map((key) => `Gateway/${key}`), ...sets.map((set) => `ListenerSet/${keyOf(set)}`)])
+  }
+
   /** The ListenerSets without a Gateway that have a status from Hanse. The others may await another controller. */
   #findOrphans(): readonly ListenerSet[] {
     const gateways = new Set(this.#gateways.all.filter(stays).map(keyOf))

@@ -233,4 +233,6 @@ test("a route's status keeps the entries and conditions of other controllers in 
     other,
   ])
   assert.equal(routeStatus({ route: { ...before, status }, parents }, 'later'), undefined)
+  const ofOtherRelease = new Set([`Gateway/${route.metadata.namespace}/gone`])
+  assert.deepEqual(routeStatus({ route: before, parents }, 'now', ofOtherRelease)?.parents[2], before.status.parents[2])
 })

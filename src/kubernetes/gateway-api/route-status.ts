@@ -2,6 +2,7 @@
  * Merges this controller's conditions into the status of routes and policies, which other controllers share. No I/O.
  */
 import { isDeepStrictEqual } from 'node:util'
+import type { KubeObject } from '../api/kube-api.ts'
 import type { PolicyPlan } from './backend-tls.ts'
 import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
 import type { ParentReference } from './route-objects.ts'
@@ -30,17 +31,39 @@ export function withRejection(plan: RoutePlan, reason: string | undefined): Rout
   return { ...plan, parents: plan.parents.map((each) => ({ ...each, conditions: each.conditions.flatMap(changed) })) }
 }
 
-/** Returns a route's new status; undefined if nothing has changed. */
-export function routeStatus({ route, parents: planned }: Pick<RoutePlan, 'route' | 'parents'>, now: string) {
+/** Parents as `KIND/NAMESPACE/NAME`. */
+type ParentKeys = ReadonlySet<string>
+
+const isAmong =
+  (keys: ParentKeys | undefined, { metadata }: KubeObject) =>
+  ({ kind = 'Gateway', namespace = metadata.namespace, name }: ParentReference): boolean =>
+    keys?.has(`${kind}/${namespace}/${name}`) === true
+
+/**
+ * Returns a route's new status; undefined if nothing has changed.
+ * @param theirs - the parents that other releases serve. Their entries have the same `controllerName`, and must stay.
+ */
+export function routeStatus(
+  { route, parents: planned }: Pick<RoutePlan, 'route' | 'parents'>,
+  now: string,
+  theirs?: ParentKeys,
+) {
   const moment = { now, generation: route.metadata.generation ?? 0 }
-  const parents = merged('parentRef', route.status?.parents ?? [], planned, MAX_PARENTS, moment)
+  const parents = merged('parentRef', route.status?.parents ?? [], planned, MAX_PARENTS, moment, isAmong(theirs, route))
   return parents && { parents }
 }
 
 /** Returns a policy's new status; undefined if nothing has changed. */
-export function policyStatus({ policy, ancestors: planned }: PolicyPlan, now: string) {
+export function policyStatus({ policy, ancestors: planned }: PolicyPlan, now: string, theirs?: ParentKeys) {
   const moment = { now, generation: policy.metadata.generation ?? 0 }
-  const ancestors = merged('ancestorRef', policy.status?.ancestors ?? [], planned, MAX_ANCESTORS, moment)
+  const ancestors = merged(
+    'ancestorRef',
+    policy.status?.ancestors ?? [],
+    planned,
+    MAX_ANCESTORS,
+    moment,
+    isAmong(theirs, policy),
+  )
   return ancestors && { ancestors }
 }
 
@@ -51,6 +74,7 @@ function merged<K extends string>(
   planned: readonly ParentPlan[],
   limit: number,
   moment: ConditionObservation,
+  isTheirs: (parent: ParentReference) => boolean,
 ): readonly Entry<K>[] | undefined {
   const left = new Set(planned)
   const entryOf = ({ parentRef, conditions }: ParentPlan, old: readonly Condition[] = []) =>
@@ -62,7 +86,9 @@ function merged<K extends string>(
   const kept = before.flatMap((entry) => {
     if (entry.controllerName !== CONTROLLER_NAME) return [entry]
     const plan = [...left].find(({ parentRef }) => isDeepStrictEqual(parentRef, entry[key]))
-    return plan !== undefined && left.delete(plan) ? [entryOf(plan, entry.conditions)] : []
+    if (plan === undefined) return isTheirs(entry[key]) ? [entry] : []
+    left.delete(plan)
+    return [entryOf(plan, entry.conditions)]
   })
   const all = [...kept, ...[...left].map((plan) => entryOf(plan))].slice(0, limit)
   return isDeepStrictEqual(all, before) ? undefined : all
