@@ -110,16 +110,13 @@ test('the controller asks only for the permitted Secrets, and follows one that i
 })
 
 test("a ListenerSet whose Gateway is gone loses its status, unless it is another controller's", async (context) => {
-  const { kube, start } = await cluster(context)
+  const { kube, put, start } = await cluster(context)
   const managers = { ours: 'hanse', theirs: 'other' }
   for (const [name, manager] of Object.entries(managers)) {
     const metadata = { name, namespace: 'shop', managedFields: [{ manager }] }
     const status = { conditions: [{ type: 'Accepted', status: 'True' }], listeners: [{ name: 'http' }] }
-    kube.put(`${GROUP}/listenersets/${name}`, {
-      metadata,
-      spec: { parentRef: { name: 'gone' }, listeners: [HTTP] },
-      status,
-    })
+    const more = { spec: { parentRef: { name: 'gone' }, listeners: [HTTP] }, status }
+    put(`${GROUP}/listenersets`, name, 1, { metadata, ...more })
   }
   const { workloads, plan } = await start()
   await plan()
@@ -138,10 +135,7 @@ test('a class that is labeled with another release is left to that release', asy
     packaged: { release: 'infrastructure' },
   }
   for (const [name, labels] of Object.entries(classes)) {
-    kube.put(`${GROUP}/gatewayclasses/${name}`, {
-      metadata: { name, labels },
-      spec: { controllerName: CONTROLLER_NAME },
-    })
+    put(`${GROUP}/gatewayclasses`, name, 1, { metadata: { name, labels }, spec: { controllerName: CONTROLLER_NAME } })
     put(`${GROUP}/gateways`, `of-${name}`, 1, { spec: { gatewayClassName: name, listeners: [HTTP] } })
   }
   put(`${GROUP}/listenersets`, 'more', 1, { spec: { parentRef: { name: 'of-consul' }, listeners: [HTTP] } })
