@@ -10,8 +10,8 @@ import { MEMBER_FLAGS, memberOf } from './invite.ts'
 export const command: Command = {
   name: 'federation grant',
   help: `Replaces the list of service name prefixes for which an invited datacenter may write config entries, including intentions, on behalf
-of its local tokens. Config entries apply in all datacenters. With ACLs, the command needs a global token with acl:write and
-operator:write.`,
+of its local tokens. Config entries apply in all datacenters. The other datacenters also accept its ServiceExports only for these services.
+With ACLs, the command needs a global token with acl:write and operator:write.`,
   flags: { ...CLIENT_FLAGS, ...MEMBER_FLAGS, none: { kind: 'bool', help: 'Removes all prefixes' } },
   run(context) {
     const { flags, print } = context

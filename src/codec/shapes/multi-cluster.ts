@@ -145,6 +145,8 @@ const multiClusterServices = {
   Shared: list(string),
   /** Those of `Shared` that lack endpoints because of a limit. */
   SharedWithoutEndpoints: list(string),
+  /** `namespace/name` of the exports that other datacenters ignore, because this invited member lacks the grant. */
+  NotGranted: list(string),
   Imports: list(ServiceImport),
 }
 

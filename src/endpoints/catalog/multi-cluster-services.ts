@@ -4,6 +4,7 @@
  *
  * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
  */
+import { activeMember } from '#ca'
 import {
   bool,
   DCSpecificRequest,
@@ -17,7 +18,7 @@ import {
 import { exportIdOf, isExportId, qualifiedName, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { serviceImport, serviceImports, validExportsOf } from './service-imports.ts'
+import { exportPermission, serviceImport, serviceImports, validExportsOf } from './service-imports.ts'
 
 /** Lists the exports and imports of a datacenter. Imports have the pods' addresses, so each needs `service:read`. */
 export const listMultiClusterServices = readOperation({
@@ -31,10 +32,15 @@ export const listMultiClusterServices = readOperation({
     permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
   },
   query(tx, _, { datacenter }) {
-    const shared = [...validExportsOf(tx.federationStates.get(datacenter)?.ServiceExports ?? null).values()]
+    const trust = tx.federationTrust()
+    const isAccepted = exportPermission(trust, datacenter)
+    const stored = validExportsOf(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
+    const shared = [...stored.values()].filter(isAccepted)
+    const Exports = tx.serviceExports.all()
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
-      Exports: tx.serviceExports.all(),
+      Exports,
+      NotGranted: activeMember(trust, datacenter) ? Exports.filter((each) => !isAccepted(each)).map(exportIdOf) : [],
       Shared: shared.map(exportIdOf),
       SharedWithoutEndpoints: shared.filter(({ EndpointsOmitted }) => EndpointsOmitted).map(exportIdOf),
       Imports: serviceImports(tx, datacenter),

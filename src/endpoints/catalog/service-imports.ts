@@ -3,12 +3,13 @@
  * are derived on each read and never stored. A datacenter that does not take part has none.
  */
 import { foldCase } from '#base'
-import { activeMember } from '#ca'
+import { activeMember, isFormerMember } from '#ca'
 import {
   AbsentExports,
   type ClusterSetExporter,
   ClusterSetService,
   type ExportedPort,
+  type FederationTrust,
   type ServiceExport,
   type ServiceImport,
 } from '#codec'
@@ -28,6 +29,9 @@ import { recordOfVirtualIps, remoteRecordsOf } from './kubernetes-virtual-ips.ts
 
 type ExportsById = ReadonlyMap<string, ServiceExport>
 
+const serviceOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
+  qualifiedName(Namespace, Name)
+
 const NONE: ExportsById = new Map()
 const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
 
@@ -40,6 +44,24 @@ export function validExportsOf(published: readonly ServiceExport[] | null): Expo
   const byId = new Map(valid.map((record) => [exportIdOf(record), record]))
   validated.set(published, byId)
   return byId
+}
+
+/**
+ * Returns a function that tells whether other datacenters accept an export of `datacenter`. An export redirects the
+ * service's traffic everywhere, as a config entry does, so an invited member needs the same grant for it.
+ *
+ * Each datacenter checks this itself, so that a new grant applies at once, and an eviction holds even if the primary
+ * has forgotten it.
+ */
+export function exportPermission(
+  trust: FederationTrust | undefined,
+  datacenter: string,
+): (record: ServiceExport) => boolean {
+  if (trust === undefined || trust.Primary === datacenter) return () => true
+  const member = activeMember(trust, datacenter)
+  if (member?.JoinedBy !== 'invitation') return () => member !== undefined
+  const prefixes = (member.ConfigWritePrefixes ?? []).map(foldCase)
+  return (record) => prefixes.some((prefix) => serviceOf(record).startsWith(prefix))
 }
 
 /** Whether retained exports no longer count, because their datacenter is back or has been evicted. */
@@ -63,6 +85,8 @@ export function deleteStateRetainingExports(tx: WriteTx, datacenter: string): bo
 }
 
 function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
+  // The replicas of a datacenter that has left are never updated again.
+  if (isFormerMember(tx.federationTrust(), here)) return []
   const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
   const absent = tx
     .absentExports()
@@ -76,7 +100,9 @@ function allExports(tx: ReadTx, here: string): readonly (readonly SourcedExport[
   const all = [
     ...tx.serviceExports.all().map((record) => ({ datacenter: here, record })),
     ...remoteExports(tx, here).flatMap(([datacenter, byId]) =>
-      Array.from(byId.values(), (record) => ({ datacenter, record })),
+      [...byId.values()]
+        .filter(exportPermission(tx.federationTrust(), datacenter))
+        .map((record) => ({ datacenter, record })),
     ),
   ]
   const groups = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
@@ -87,13 +113,15 @@ function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedE
   const { namespace, name } = splitQualifiedName(foldCase(service))
   const id = exportIdOf({ Namespace: namespace, Name: name })
   if (!tx.isMultiClusterEnabled() || !isExportId(id)) return []
-  const found = remoteExports(tx, here).map(([datacenter, byId]) => [datacenter, byId.get(id)] as const)
+  const found = remoteExports(tx, here).map(([datacenter, byId]) => {
+    const record = byId.get(id)
+    const isAccepted = record !== undefined && exportPermission(tx.federationTrust(), datacenter)(record)
+    return [datacenter, isAccepted ? record : undefined] as const
+  })
   return [[here, tx.serviceExports.get(id)] as const, ...found].flatMap(([datacenter, record]) =>
     record === undefined ? [] : [{ datacenter, record }],
   )
 }
-
-const serviceOf = ({ Namespace, Name }: ServiceImport): string => qualifiedName(Namespace, Name)
 
 function importOf(tx: ReadTx, exports: readonly SourcedExport[]): ServiceImport | undefined {
   const merged = mergeExports(exports)

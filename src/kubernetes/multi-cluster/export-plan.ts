@@ -135,7 +135,9 @@ export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined
 }
 
 const NOT_SHARED =
-  'Only this cluster imports the Service so far. If that lasts, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
+  'Only this cluster imports the Service so far. If that lasts, this datacenter is not federated, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
+const NOT_GRANTED =
+  'Only this cluster imports the Service. This datacenter has joined by invitation, so the others ignore its export until you grant it the service with `hanse federation grant` in the primary datacenter.'
 
 /**
  * Returns a function that gives an export's conditions.
@@ -147,6 +149,7 @@ export function exportConditions(
   const stored = new Map(servers?.Exports?.map((each) => [exportIdOf(each), each]))
   const imports = new Map(servers?.Imports?.map((each) => [exportIdOf(each), each]))
   const [shared, partial] = [new Set(servers?.Shared), new Set(servers?.SharedWithoutEndpoints)]
+  const notGranted = new Set(servers?.NotGranted)
   return ({ object, record, refusal }) => {
     if (record === undefined) return refusal
     const id = exportIdOf(record)
@@ -165,7 +168,9 @@ export function exportConditions(
       VALID,
       shared.has(id)
         ? condition('Ready', true, 'Exported', `The Service is exported to the federation.${omitted}`)
-        : condition('Ready', false, 'Pending', NOT_SHARED),
+        : notGranted.has(id)
+          ? condition('Ready', false, 'NotGranted', NOT_GRANTED)
+          : condition('Ready', false, 'Pending', NOT_SHARED),
       conflicts.length === 0
         ? condition('Conflict', false, 'NoConflicts', 'All exports of the Service agree.')
         : condition(
