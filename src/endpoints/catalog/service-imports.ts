@@ -9,8 +9,9 @@ import {
   type ClusterSetExporter,
   ClusterSetService,
   type ExportedPort,
+  encode,
   type FederationTrust,
-  type ServiceExport,
+  ServiceExport,
   type ServiceImport,
 } from '#codec'
 import {
@@ -40,7 +41,11 @@ export function validExportsOf(published: readonly ServiceExport[] | null): Expo
   if (published === null) return NONE
   const known = validated.get(published)
   if (known !== undefined) return known
-  const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => !serviceExportProblem(each))
+  let bytes = 0
+  const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => {
+    bytes += encode(ServiceExport, each).length
+    return bytes <= SERVICE_EXPORT_LIMITS.sharedBytes && !serviceExportProblem(each)
+  })
   const byId = new Map(valid.map((record) => [exportIdOf(record), record]))
   validated.set(published, byId)
   return byId

@@ -9,8 +9,6 @@ import { encode, ServiceExport } from '#codec'
 import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 
-/** Maximum encoded size of the published exports. */
-export const MAX_EXPORT_BYTES = 384 * 1024
 /** The size that a federation state can have and still fit into one store transaction. */
 const MAX_STATE_BYTES = 928 * 1024
 /** The space for exports changes in steps, so that one new service rarely changes what is published. */
@@ -25,7 +23,7 @@ export interface PublishedServiceExports {
 /** Returns the space that the rest of a federation state leaves. Gateways, services and ports matter more. */
 function spaceForExports(otherBytes: number): number {
   const free = Math.floor((MAX_STATE_BYTES - otherBytes) / STEP_BYTES) * STEP_BYTES
-  return Math.max(0, Math.min(MAX_EXPORT_BYTES, free))
+  return Math.max(0, Math.min(SERVICE_EXPORT_LIMITS.sharedBytes, free))
 }
 
 const comparableForms = new WeakMap<object, string>()

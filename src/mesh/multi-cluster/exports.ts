@@ -28,6 +28,8 @@ export const SERVICE_EXPORT_LIMITS = {
   metadataCharacters: 8_192,
   /** Encoded size of one export. */
   bytes: 128 * 1024,
+  /** Encoded size of the exports in a federation state. */
+  sharedBytes: 384 * 1024,
 } as const
 
 /** The longest `timeoutSeconds` of a session affinity that Kubernetes accepts. */

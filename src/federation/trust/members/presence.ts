@@ -4,7 +4,7 @@
  * A member whose servers have all left the pool, or were removed from it, is absent: it loses its federation state and
  * delays no change. It keeps its credentials and issuers, and is present again as soon as one of its servers rejoins.
  */
-import { activeMember, activeMembers } from '#ca'
+import { activeMember, activeMembers, withMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
 import { deleteStateRetainingExports } from '#endpoints'
 import { asServer } from '../../wan/servers.ts'
@@ -42,19 +42,16 @@ export function trackPresence(core: TrustCore): void {
   core.addReconciler('primary', 'record which members are present', async () => {
     const inPool = new Set(wan?.members().map((member) => asServer(member)?.datacenter))
     for (const { Datacenter, ID } of activeMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
-    if (changedIn(core.record()).length === 0) return
-    const { value: departed } = await state.write((tx) => {
-      const changed = new Map(changedIn(tx.federationTrust()).map((member) => [member.ID, observed(member)]))
-      if (changed.size === 0) return []
-      tx.updateFederationTrust((trust) => ({
-        ...trust,
-        Members: (trust.Members ?? []).map((member) => changed.get(member.ID) ?? member),
-      }))
-      const absent = [...changed.values()].filter(({ Absent }) => Absent)
-      return absent.filter(({ Datacenter }) => deleteStateRetainingExports(tx, Datacenter))
-    })
-    for (const { Datacenter: datacenter } of departed) {
-      log.info('deleted the federation state of a departed datacenter', { datacenter })
+    // One transaction for each member, because the retained exports of several would not fit into one.
+    for (const { ID, Datacenter: datacenter } of changedIn(core.record())) {
+      const { value: hasDeparted } = await state.write((tx) => {
+        const before = changedIn(tx.federationTrust()).find((member) => member.ID === ID)
+        if (before === undefined) return false
+        const after = observed(before)
+        tx.updateFederationTrust((trust) => withMember(trust, datacenter, () => after))
+        return after.Absent && deleteStateRetainingExports(tx, datacenter)
+      })
+      if (hasDeparted) log.info('deleted the federation state of a departed datacenter', { datacenter })
     }
   })
 }
