@@ -69,7 +69,9 @@ export function publishedServiceExports(tx: ReadTx, limitBytes: number): Publish
   const kept = new Map<string, ServiceExport>()
   const omitted = new Set<string>()
   let total = 0
-  for (const { record, bytes } of parts.sort((a, b) => a.used - b.used)) {
+  // No call depends on the endpoints of a ClusterIP Service, so they only get the space that all namespaces leave.
+  const isOptional = ({ rank }: Part) => Number(rank === 2)
+  for (const { record, bytes } of parts.sort((a, b) => isOptional(a) - isOptional(b) || a.used - b.used)) {
     total += bytes
     if (total > limitBytes) omitted.add(exportIdOf(record))
     else kept.set(exportIdOf(record), record)
