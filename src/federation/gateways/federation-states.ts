@@ -122,7 +122,10 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Readonly<Record<'services' | 'records' | 'exports', string>> & { readonly before: number | undefined })
+    | (Record<'services' | 'records' | 'exports', string> & {
+        readonly before: number | undefined
+        readonly atMs: number
+      })
     | undefined
   readonly #exports: ExportPublisher
   #hasOmittedNames = false
@@ -170,6 +173,7 @@ export class FederationStateAntiEntropy {
       const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
       const exports = comparableExports(exported.records)
       const watches = [watch, kubernetesWatch, exportWatch]
+      this.#forgetStoredLists(value.stored)
       const copied = value.stored?.ModifyIndex
       const arrived = this.#published?.before === copied ? undefined : this.#published
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
@@ -188,7 +192,9 @@ export class FederationStateAntiEntropy {
           // A primary of an earlier Hanse release stores the services but drops the records, until it is upgraded.
           const isDropped =
             (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
-          await this.#untilFired(watches, signal, isDropped ? REPUBLISH_INTERVAL_MS : undefined)
+          // The time counts from the last write, or a busy catalog would postpone the next one forever.
+          const dueMs = (this.#published?.atMs ?? 0) + REPUBLISH_INTERVAL_MS
+          await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
           if (!watches.some(({ fired }) => fired)) this.#published = undefined
           await sleep(clock, DEBOUNCE_MS, signal)
           continue
@@ -205,7 +211,7 @@ export class FederationStateAntiEntropy {
             UpdatedAt: new Date(clock.wallMs()).toISOString(),
           }),
         })
-        this.#published = { services, records, exports, before: copied }
+        this.#published = { services, records, exports, before: copied, atMs: clock.nowMs() }
         backoff.reset()
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
@@ -218,6 +224,14 @@ export class FederationStateAntiEntropy {
         await this.#pause.wait(backoff.nextMs(), signal)
       }
     }
+  }
+
+  /** If a list that the primary has stored disappears, as in a snapshot restore, it must be published again at once. */
+  #forgetStoredLists(stored: FederationState | undefined): void {
+    if (this.#published === undefined) return
+    if (stored?.Services) this.#published.services = ''
+    if (stored?.KubernetesServices) this.#published.records = ''
+    if (stored?.ServiceExports) this.#published.exports = ''
   }
 
   #reportOmittedNames(omitted: number): void {
