@@ -99,19 +99,38 @@ function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, Ex
   return [...present, ...absent].flatMap(([name, exports]) => (name === here ? [] : [[name, validExportsOf(exports)]]))
 }
 
+type ExportGroups = readonly (readonly SourcedExport[])[]
+
+/** The last result of allExports(), which the query of every transparent proxy's service needs after a change. */
+const grouped = new WeakMap<object, { readonly inputs: readonly unknown[]; readonly groups: ExportGroups }>()
+
 /** Returns the exports of all datacenters, grouped by Service and sorted by ID. */
-function allExports(tx: ReadTx, here: string): readonly (readonly SourcedExport[])[] {
+function allExports(tx: ReadTx, here: string): ExportGroups {
   if (!tx.isMultiClusterEnabled()) return []
+  const [trust, own] = [tx.federationTrust(), tx.serviceExports.all()]
+  const remote = remoteExports(tx, here).filter(([, byId]) => byId.size > 0)
+  const key = own[0] ?? remote[0]?.[1]
+  if (key === undefined) return []
+  const inputs = [here, trust, ...own, ...remote.flat()]
+  const last = grouped.get(key)
+  if (last?.inputs.length === inputs.length && last.inputs.every((each, at) => each === inputs[at])) return last.groups
   const all = [
-    ...tx.serviceExports.all().map((record) => ({ datacenter: here, record })),
-    ...remoteExports(tx, here).flatMap(([datacenter, byId]) =>
-      [...byId.values()]
-        .filter(exportPermission(tx.federationTrust(), datacenter))
-        .map((record) => ({ datacenter, record })),
+    ...own.map((record) => ({ datacenter: here, record })),
+    ...remote.flatMap(([datacenter, byId]) =>
+      [...byId.values()].filter(exportPermission(trust, datacenter)).map((record) => ({ datacenter, record })),
     ),
   ]
-  const groups = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
-  return groups.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group)
+  const byId = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
+  const groups = byId.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group)
+  grouped.set(key, { inputs, groups })
+  return groups
+}
+
+const merges = new WeakMap<readonly SourcedExport[], ServiceImport | undefined>()
+
+function mergedOnce(exports: readonly SourcedExport[]): ServiceImport | undefined {
+  if (!merges.has(exports)) merges.set(exports, mergeExports(exports))
+  return merges.get(exports)
 }
 
 function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedExport[] {
@@ -129,7 +148,7 @@ function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedE
 }
 
 function importOf(tx: ReadTx, exports: readonly SourcedExport[]): ServiceImport | undefined {
-  const merged = mergeExports(exports)
+  const merged = mergedOnce(exports)
   if (merged === undefined || merged.Headless) return merged
   return { ...merged, Address: tx.virtualAddresses.get(clusterSetAddressName(serviceOf(merged)))?.Address ?? '' }
 }
@@ -145,7 +164,7 @@ export const serviceImport = (tx: ReadTx, here: string, service: string): Servic
 /** Returns the names of the virtual IPs that the imports need. */
 export const importAddressNames = (tx: ReadTx, here: string): readonly string[] =>
   allExports(tx, here).flatMap((exports) => {
-    const merged = mergeExports(exports)
+    const merged = mergedOnce(exports)
     return merged === undefined || merged.Headless ? [] : [clusterSetAddressName(serviceOf(merged))]
   })
 
@@ -192,9 +211,15 @@ function clusterSetServiceOf(
   })
 }
 
-/** Returns what proxies need to know about each import of the datacenter `here`, including the headless ones. */
-export const clusterSetServices = (tx: ReadTx, here: string): readonly ClusterSetService[] =>
-  allExports(tx, here).flatMap((exports) => clusterSetServiceOf(tx, here, exports) ?? [])
+/** Returns what proxies need to know about the wanted imports of the datacenter `here`, including the headless ones. */
+export const clusterSetServices = (
+  tx: ReadTx,
+  here: string,
+  isWanted: (service: string) => boolean = () => true,
+): readonly ClusterSetService[] =>
+  allExports(tx, here)
+    .filter(([first]) => first !== undefined && isWanted(serviceOf(first.record)))
+    .flatMap((exports) => clusterSetServiceOf(tx, here, exports) ?? [])
 
 /** Returns what proxies need to know about the import of one mesh service; undefined if nobody exports it. */
 export const clusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>

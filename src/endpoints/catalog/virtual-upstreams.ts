@@ -58,7 +58,7 @@ export const virtualUpstreams = readOperation({
         VirtualUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
       ]
     })
-    const imports = clusterSetServices(tx, datacenter).filter(({ Service, Address }) => Address && isCallable(Service))
+    const imports = clusterSetServices(tx, datacenter, isCallable).filter(({ Address }) => Address !== '')
     return IndexedVirtualUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
   },
   filter(reply, { allows }) {
