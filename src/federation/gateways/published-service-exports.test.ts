@@ -1,0 +1,114 @@
+/**
+ * Tests which exports a datacenter publishes, also to primaries that drop or lose them.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
+import { ExportedEndpoint, ExportedSlice, encode, FederationState, Node, NodeService, ServiceExport } from '#codec'
+import { exportIdOf } from '#mesh'
+import { State } from '#state'
+import { openMemory } from '#store'
+import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
+import { publishedServiceExports } from './published-service-exports.ts'
+
+function exported(Namespace: string, Name: string, pods: number, fields: Partial<ServiceExport> = {}) {
+  const Endpoints = Array.from({ length: pods }, (_, at) => ExportedEndpoint.of({ Address: `10.0.0.${at}` }))
+  const Slices = pods === 0 ? null : [ExportedSlice.of({ AddressType: 'IPv4', Endpoints })]
+  return ServiceExport.of({ Namespace, Name, Slices, ...fields })
+}
+const sizeOf = (records: readonly ServiceExport[]) =>
+  records.reduce((sum, each) => sum + encode(ServiceExport, each).length, 0)
+
+async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
+  const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom, metrics: new Metrics() }
+  const engine = await openMemory()
+  const state = await State.open({ ...dependencies, engine, datacenter: 'dc2' })
+  const primary = { writes: 0, storesExports: true, written: Promise.resolve() as Promise<unknown> }
+  const publisher = new FederationStateAntiEntropy('dc2', {
+    ...{ ...dependencies, state, servers: () => [] },
+    apply: async ({ State: sent }) => {
+      assert.ok(sent)
+      primary.writes++
+      const stored = primary.storesExports ? sent : { ...sent, ServiceExports: null }
+      primary.written = state.write((tx) => tx.putFederationState(stored))
+      await primary.written
+    },
+  })
+  t.after(async () => {
+    publisher.stop()
+    await state.close()
+    await engine.close()
+  })
+  await state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    tx.putMultiClusterSettings({ Enabled: true })
+    for (const each of records) tx.putServiceExport(each)
+  })
+  let Port = 0
+  return {
+    ...{ state, primary, publisher },
+    within: (limitBytes: number) => state.read((tx) => publishedServiceExports(tx, limitBytes)).value,
+    stored: () => state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value,
+    /** Lets time pass in ten steps. A sidecar changes in each, which wakes the publisher. */
+    pass: async (ms: number) => {
+      for (let step = 0; step < 10; step++) {
+        const sidecar = NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Port: ++Port })
+        await state.write((tx) => tx.putService('n1', sidecar))
+        for (const delayMs of [25, ms / 10]) {
+          await primary.written
+          await new Promise(setImmediate)
+          dependencies.clock.advance(delayMs)
+        }
+      }
+    },
+  }
+}
+
+test('the endpoints of a ClusterIP Service displace no export and no headless endpoint of any namespace', async (t) => {
+  const needed = [...'abcdefghij'].map((name) => exported('large', name, 2, { Headless: true }))
+  const { within } = await datacenter(t, [...needed, exported('small', 'api', 20)])
+  const { records, omitted } = within(sizeOf(needed) + 200)
+  assert.deepEqual([records.length, omitted], [11, ['small/api']])
+  assert.deepEqual([records.at(-1)?.Slices, records.at(-1)?.EndpointsOmitted], [null, true])
+})
+
+test('the namespace that uses the most space loses its newest exports', async (t) => {
+  const greedy = [...'abcd'].map((name, at) => exported('greedy', name, 0, { CreatedAt: 9 - at }))
+  const shop = exported('shop', 'db', 1, { Headless: true, CreatedAt: 99 })
+  const limitBytes = sizeOf([shop, ...greedy.slice(1)])
+  const { records, omitted } = (await datacenter(t, [...greedy, shop])).within(limitBytes)
+  assert.deepEqual([records.map(exportIdOf), omitted], [['greedy/b', 'greedy/c', 'greedy/d', 'shop/db'], ['greedy/a']])
+  assert.equal(sizeOf(records), limitBytes)
+})
+
+test('exports are published once a minute until an upgraded primary stores them, and then no more', async (t) => {
+  const { primary, publisher, pass, stored } = await datacenter(t, [
+    exported('shop', 'api', 1, { Labels: { b: '', 1: '' } }),
+  ])
+  primary.storesExports = false
+  publisher.start()
+  await pass(REPUBLISH_INTERVAL_MS / 2)
+  assert.equal(primary.writes, 1)
+  primary.storesExports = true
+  await pass(REPUBLISH_INTERVAL_MS)
+  assert.equal(stored(), 1)
+  await pass(3 * REPUBLISH_INTERVAL_MS)
+  assert.equal(primary.writes, 2)
+})
+
+test('exports that a restored primary has lost are published again at once', async (t) => {
+  const { state, publisher, pass, stored } = await datacenter(t, [exported('shop', 'api', 1)])
+  publisher.start()
+  await pass(100)
+  await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2' })))
+  await pass(100)
+  assert.equal(stored(), 1)
+})
+
+test('an upgraded secondary replaces a copy that lacks the exports', () => {
+  const ServiceExports = [exported('shop', 'api', 0)]
+  const remote = [FederationState.of({ Datacenter: 'dc1', ModifyIndex: 7, ServiceExports })]
+  const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
+  assert.deepEqual(compareFederationStates([copy], remote).upserts, remote)
+  assert.deepEqual(compareFederationStates([{ ...copy, ServiceExports }], remote).upserts, [])
+})
