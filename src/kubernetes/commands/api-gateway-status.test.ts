@@ -26,7 +26,7 @@ test('missing CRDs are reported in one line, as a warning only if no gateway can
   )
   assert.deepEqual(
     await linesFor({ gatewayclasses: [], gateways: [], httproutes: [], tcproutes: [], backendtlspolicies: [] }),
-    ['ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute'],
+    ['ok Gateway API: no CRD is installed for ListenerSet, GRPCRoute, ReferenceGrant'],
   )
 })
 
@@ -40,6 +40,7 @@ test("the faults of every kind are reported once, without those of other control
     { name: 'c', ...entry('Conflicted', false) },
   ]
   const lines = await linesFor({
+    referencegrants: [],
     gatewayclasses: [{ metadata: { name: 'second' }, spec: { controllerName: CONTROLLER_NAME } }],
     gateways: [{ metadata, spec: { gatewayClassName: 'second' }, status: { addresses: [{ value: '10.0.0.1' }] } }],
     listenersets: ['a', 'other'].map((name) => ({ metadata, spec: { parentRef: { name } }, status: { listeners } })),

@@ -35,7 +35,7 @@ interface ApiObject extends KubeObject {
 const REQUIRED_KINDS = ['Gateway', 'HTTPRoute']
 /** The kinds whose status has a list of entries by controller. */
 const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy']
-const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS]
+const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS, 'ReferenceGrant']
 /** Conditions that report something when they are true. */
 const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
 const WARNING_TYPES = [FIELDS_SUPPORTED, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
