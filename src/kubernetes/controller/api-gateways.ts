@@ -9,7 +9,7 @@ import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import type { GatewayApiPlan } from '../gateway-api/plan.ts'
 import type { RoutePlan, RoutesPlan } from '../gateway-api/route-plan.ts'
-import { withRejection } from '../gateway-api/route-status.ts'
+import { withRecordGaps, withRejection } from '../gateway-api/route-status.ts'
 import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import type { EntryDatacenters } from './config-entries.ts'
 import { GatewayApiEntries } from './gateway-api-entries.ts'
@@ -18,7 +18,7 @@ import { GatewayApiRecords } from './gateway-api-records.ts'
 import { GatewayApiRoutes } from './gateway-api-routes.ts'
 import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
 import type { RecordLookup } from './service-parents.ts'
-import type { ControllerSettings } from './settings.ts'
+import { type ControllerSettings, isInvited } from './settings.ts'
 
 /** How long the controller trusts what it has read from the servers. */
 const RESYNC_MS = 25_000
@@ -86,8 +86,14 @@ export class ApiGateways {
 
   /** Updates the status of routes and policies. */
   async updateRouteStatus(): Promise<void> {
-    if (this.#plan === undefined) return
-    const routes = this.#plan.routes.map((plan) => withRejection(plan, this.#rejectionOf(plan)))
+    // A new leader must not overturn conditions that depend on the servers before it has asked them.
+    if (this.#plan === undefined || !this.#hasAskedServers) return
+    const gaps = {
+      areServersOld: !this.#records.areSupported,
+      foreignEntries: this.#plan.foreignEntries,
+      writesEntries: !isInvited(this.#settings),
+    }
+    const routes = this.#plan.routes.map((plan) => withRecordGaps(withRejection(plan, this.#rejectionOf(plan)), gaps))
     await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
   }
 
@@ -100,7 +106,10 @@ export class ApiGateways {
   async publish(client: HttpClient): Promise<void> {
     const plan = this.#plan
     if (plan === undefined) return
-    const outcome = () => [this.#published(), plan.routes.map((route) => this.#rejectionOf(route))]
+    const outcome = () => [
+      [this.#hasAskedServers, this.#records.areSupported, this.#published()],
+      plan.routes.map((route) => this.#rejectionOf(route)),
+    ]
     const before = outcome()
     const nowMs = this.#dependencies.clock.nowMs()
     const isResync = nowMs - this.#resyncedMs >= RESYNC_MS
@@ -133,6 +142,10 @@ export class ApiGateways {
   /** Whether a route's status waits for readMeshNames(). */
   get needsMeshNames(): boolean {
     return this.#routes.hasNewParents || this.#plan?.routes.some(({ isPending }) => isPending) === true
+  }
+
+  get #hasAskedServers(): boolean {
+    return Number.isFinite(this.#resyncedMs)
   }
 
   /** The gateways whose planned record the servers have. */

@@ -65,6 +65,11 @@ export class GatewayApiRecords {
     return this.#isStale
   }
 
+  /** Whether the server that answered the last read() keeps records. */
+  get areSupported(): boolean {
+    return this.#stored !== undefined
+  }
+
   hasGateway(service: string): boolean {
     return this.#stored?.Gateways.has(foldCase(service)) === true
   }

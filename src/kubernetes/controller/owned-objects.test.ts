@@ -55,7 +55,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     return all.map(({ Name }) => Name)
   }
 
-  const gateways = new ApiGateways(settings, dependencies, () => {})
+  let gateways = new ApiGateways(settings, dependencies, () => {})
   const reconcile = async () => {
     await gateways.read()
     await gateways.run()
@@ -136,6 +136,51 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     assert.deepEqual([workloadsOf('shop'), await entries('http-route')], [3, ['team.shop']])
     assert.match(JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/shop/status`)), /FieldsIgnored/)
   })
+
+  const redirect = { filters: [{ type: 'RequestRedirect', requestRedirect: { scheme: 'https' } }] }
+  /** Returns the reasons of `Accepted` for a route that has a config entry, and for one that cannot have one. */
+  const acceptance = async () => {
+    await gateways.read()
+    await gateways.readMeshNames(client)
+    await gateways.read()
+    await gateways.updateRouteStatus()
+    return ['shop', 'redirect'].map((name) => {
+      const status = JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/httproutes/${name}/status`) ?? {})
+      return /"type":"Accepted","status":"\w+","reason":"(\w+)"/.exec(status)?.[1]
+    })
+  }
+
+  await context.test('a gateway whose entry was overwritten accepts only the routes that have an entry', async () => {
+    const spec = { parentRefs: [{ name: 'shop' }], rules: [redirect] }
+    kube.put(`${GROUP}/httproutes/team.redirect`, { metadata: { name: 'redirect', namespace: 'team' }, ...{ spec } })
+    await eventually('the redirect is not accepted', async () =>
+      assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue']),
+    )
+    await client.expect('DELETE', '/v1/config/api-gateway/shop')
+  })
+
+  await context.test(
+    'servers of an earlier release get the entries, and other routes wait for the upgrade',
+    async () => {
+      gateways = new ApiGateways(settings, dependencies, () => {})
+      // Such a server does not know the path of the records.
+      const get = client.getAllowingNotFound.bind(client)
+      const old = context.mock.method(client, 'getAllowingNotFound', () => get('/v1/internal/unknown'))
+      assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue'], 'the servers have not been asked yet')
+      await untilWorkloads(3)
+      await reconcile()
+      assert.deepEqual(
+        [await acceptance(), await entries('api-gateway')],
+        [
+          ['Accepted', 'Pending'],
+          ['machines', 'shop'],
+        ],
+      )
+      old.mock.restore()
+      await reconcile()
+      assert.deepEqual(await acceptance(), ['Accepted', 'Accepted'])
+    },
+  )
 
   await context.test('a custom resource that has become invalid keeps its entry until it is deleted', async () => {
     const kind = CUSTOM_RESOURCES.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()

@@ -53,6 +53,10 @@ export interface RouteObjects extends BackendObjects, EntryContext, PolicyObject
 export interface ParentPlan {
   readonly parentRef: ParentReference
   readonly conditions: readonly Condition[]
+  /** The mesh service of the parent, if that is a Gateway or a ListenerSet. */
+  readonly gateway?: string | undefined
+  /** Whether the route's config entry, if it has one, binds to the parent. */
+  readonly isInEntry?: boolean
 }
 
 export interface RoutePlan {
@@ -124,8 +128,10 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   const references = referencesOf(kind, route, accepted, context)
   const translated = translateRoute(kind, route, references)
   const rejection = translated.rejection ?? (accepted.length > 0 ? takeRecord(route, context.counts) : undefined)
-  const parents = attachments.map(({ parentRef, refusal = rejection, accepted: own }) => ({
+  const parents = attachments.map(({ parentRef, refusal = rejection, accepted: own, parent, listeners }) => ({
     parentRef,
+    gateway: parent?.service,
+    isInEntry: listeners.some(({ isInEntry }) => isInEntry),
     conditions: [
       refusal ?? own ?? acceptedCondition(),
       resolvedCondition(references.problems),

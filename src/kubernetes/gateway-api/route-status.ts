@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { PolicyPlan } from './backend-tls.ts'
+import { entryKey } from './entries.ts'
 import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
 import type { ParentReference } from './route-objects.ts'
 import type { ParentPlan, RoutePlan } from './route-plan.ts'
@@ -23,12 +24,40 @@ type Entry<K extends string> = { readonly controllerName: string; readonly condi
 /** Returns the plan of a route with the reason, if any, for which the servers rejected its record. */
 export function withRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
   if (reason === undefined) return plan
+  return { ...plan, parents: plan.parents.map((each) => refused(each, 'UnsupportedValue', reason)) }
+}
+
+/** Where records have no effect, so that only config entries can serve a route. */
+export interface RecordGaps {
+  /** Whether the servers run a release without records. */
+  readonly areServersOld: boolean
+  /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
+  readonly foreignEntries: ReadonlySet<string>
+  /** Whether the controller writes the planned config entries. */
+  readonly writesEntries: boolean
+}
+
+/** Returns the plan of a route in which a parent that gets neither the record nor the entry does not accept it. */
+export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
+  const parents = plan.parents.map((parent) => {
+    const { gateway, isInEntry } = parent
+    if (isInEntry && plan.entry !== undefined && gaps.writesEntries) return parent
+    if (gateway !== undefined && gaps.foreignEntries.has(entryKey('api-gateway', gateway))) {
+      const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only config entries, and this route has none of its own`
+      return refused(parent, 'UnsupportedValue', message)
+    }
+    return gaps.areServersOld ? refused(parent, 'Pending', 'the servers must be upgraded to serve this route') : parent
+  })
+  return { ...plan, parents }
+}
+
+/** A parent that does not accept the route anyway keeps its own reason. */
+function refused(parent: ParentPlan, reason: string, message: string): ParentPlan {
   const changed = (each: Condition) => {
     if (each.type === 'PartiallyInvalid') return []
-    const isAccepted = each.type === 'Accepted' && each.status === 'True'
-    return isAccepted ? condition('Accepted', false, 'UnsupportedValue', reason) : each
+    return each.type === 'Accepted' && each.status === 'True' ? condition('Accepted', false, reason, message) : each
   }
-  return { ...plan, parents: plan.parents.map((each) => ({ ...each, conditions: each.conditions.flatMap(changed) })) }
+  return { ...parent, conditions: parent.conditions.flatMap(changed) }
 }
 
 /** Parents as `KIND/NAMESPACE/NAME`. */
