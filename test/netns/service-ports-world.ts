@@ -101,6 +101,7 @@ export interface Pod {
   readonly services: Readonly<Record<string, Readonly<Record<string, number>>>>
   readonly datacenter?: Datacenter
   readonly isReady?: boolean
+  readonly sidecarPort?: number
 }
 
 /**
@@ -131,16 +132,17 @@ export async function startPod(pod: Pod): Promise<void> {
     else http.emit('connection', socket)
   })
   servers.push(server)
-  await once(server.listen(SIDECAR_PORT, address), 'listening')
+  await once(server.listen(pod.sidecarPort ?? SIDECAR_PORT, address), 'listening')
   await registerPod(pod)
 }
 
-export async function registerPod({ name, address, services, datacenter, isReady = true }: Pod): Promise<void> {
+export async function registerPod(pod: Pod): Promise<void> {
+  const { name, address, services, datacenter, isReady = true, sidecarPort = SIDECAR_PORT } = pod
   for (const [service, { '': LocalServicePort, ...named }] of Object.entries(services)) {
     const LocalServicePorts = Object.entries(named).map(([Name, Port]) => ({ Name, Port }))
     const ID = `${name}-${service}`
     const Service = {
-      ...{ Kind: 'connect-proxy', ID, Service: `${service}-proxy`, Address: address, Port: SIDECAR_PORT },
+      ...{ Kind: 'connect-proxy', ID, Service: `${service}-proxy`, Address: address, Port: sidecarPort },
       Meta: { 'k8s-hostname': name },
       Proxy: { DestinationServiceName: service, LocalServicePort, LocalServicePorts },
     }
