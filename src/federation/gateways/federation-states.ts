@@ -122,9 +122,11 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Record<'services' | 'records' | 'exports', string> & {
+    | (Readonly<Record<'services' | 'records' | 'exports', string>> & {
         readonly before: number | undefined
         readonly atMs: number
+        /** The `UpdatedAt` of the first write with these lists. */
+        readonly sinceWallMs: number
       })
     | undefined
   readonly #exports: ExportPublisher
@@ -173,9 +175,11 @@ export class FederationStateAntiEntropy {
       const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
       const exports = comparableExports(exported.records)
       const watches = [watch, kubernetesWatch, exportWatch]
-      this.#forgetStoredLists(value.stored)
       const copied = value.stored?.ModifyIndex
-      const arrived = this.#published?.before === copied ? undefined : this.#published
+      const last = this.#published
+      // An older state lacks a list because the primary was restored or replaced, not because it cannot store the list.
+      const isOlder = Date.parse(value.stored?.UpdatedAt ?? '') < (last?.sinceWallMs ?? 0)
+      const arrived = last?.before === copied || isOlder ? undefined : last
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
       const storedRecords = value.stored?.KubernetesServices
       const knownRecords = storedRecords ? comparableRecords(storedRecords) : (arrived?.records ?? '')
@@ -199,6 +203,7 @@ export class FederationStateAntiEntropy {
           await sleep(clock, DEBOUNCE_MS, signal)
           continue
         }
+        const wallMs = clock.wallMs()
         await apply({
           Op: 'upsert',
           State: FederationState.of({
@@ -208,10 +213,12 @@ export class FederationStateAntiEntropy {
             Services: value.services.length === 0 ? null : value.services,
             KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
             ServiceExports: exported.records.length === 0 ? null : exported.records,
-            UpdatedAt: new Date(clock.wallMs()).toISOString(),
+            UpdatedAt: new Date(wallMs).toISOString(),
           }),
         })
-        this.#published = { services, records, exports, before: copied, atMs: clock.nowMs() }
+        const isRepeated = last?.services === services && last.records === records && last.exports === exports
+        const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
+        this.#published = { services, records, exports, before: copied, atMs: clock.nowMs(), sinceWallMs }
         backoff.reset()
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
@@ -224,14 +231,6 @@ export class FederationStateAntiEntropy {
         await this.#pause.wait(backoff.nextMs(), signal)
       }
     }
-  }
-
-  /** If a list that the primary has stored disappears, as in a snapshot restore, it must be published again at once. */
-  #forgetStoredLists(stored: FederationState | undefined): void {
-    if (this.#published === undefined) return
-    if (stored?.Services) this.#published.services = ''
-    if (stored?.KubernetesServices) this.#published.records = ''
-    if (stored?.ServiceExports) this.#published.exports = ''
   }
 
   #reportOmittedNames(omitted: number): void {

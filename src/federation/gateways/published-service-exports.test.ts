@@ -99,8 +99,9 @@ test('exports are published once a minute until an upgraded primary stores them,
 test('exports that a restored primary has lost are published again at once', async (t) => {
   const { state, publisher, pass, stored } = await datacenter(t, [exported('shop', 'api', 1)])
   publisher.start()
-  await pass(100)
+  // The restore comes before the publisher has seen its own write.
   await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2' })))
+  assert.equal(stored(), undefined)
   await pass(100)
   assert.equal(stored(), 1)
 })
