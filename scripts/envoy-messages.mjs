@@ -43,6 +43,10 @@ const NEWER_FIELDS = {
     'message Permission {',
     'message SourcedMetadata { type.matcher.v3.MetadataMatcher metadata_matcher = 1; } SourcedMetadata sourced_metadata = 14;',
   ],
+  'envoy/extensions/filters/network/tcp_proxy/v3/tcp_proxy.proto': [
+    'message TcpProxy {',
+    'message Backoff { google.protobuf.Duration base_interval = 1; google.protobuf.Duration max_interval = 2; } Backoff backoff_options = 18;',
+  ],
   'envoy/extensions/wasm/v3/wasm.proto': [
     'bool fail_open = 5;',
     'enum FailurePolicy { UNSPECIFIED = 0; FAIL_CLOSED = 2; FAIL_OPEN = 3; } FailurePolicy failure_policy = 7;',

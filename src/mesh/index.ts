@@ -129,6 +129,7 @@ export {
   isWholeService,
   upstreamOf,
 } from './proxy-config/build-upstream.ts'
+export { clusterSetPolicyOf } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './proxy-config/endpoints.ts'

@@ -76,8 +76,13 @@ async function importing(
   const upstream = config.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID.includes('?clusterset=80'))
   const render = (policy: ProxyIssuerPolicy | null = null) => {
     const envoy = { version: '1.40.0', tls: 'BoringSSL' }
-    const { clusters, endpoints } = resourcesFor(withIssuerPolicy(config, policy), { envoy, messages, onProblem() {} })
+    const { clusters, endpoints, listeners, routes } = resourcesFor(withIssuerPolicy(config, policy), {
+      envoy,
+      messages,
+      onProblem() {},
+    })
     return {
+      callers: JSON.stringify([listeners, routes]),
       members: clusters.filter(({ name }) => name?.startsWith('exporter_')),
       endpoints: endpoints.filter(({ cluster_name }) => cluster_name?.startsWith('exporter_')),
     }
@@ -145,6 +150,13 @@ test('exporters share the calls evenly, unless trafficDistribution prefers the l
   assert.deepEqual(await shares(''), [33, 33, 33])
   for (const each of ['PreferClose', 'PreferSameZone', 'PreferSameNode'])
     assert.deepEqual(await shares(each), [100, 50, 50])
+})
+
+test('a call has enough attempts to get past the gateways of exporters that are down', async (context) => {
+  const tcp = (await importing(context, EVERYWHERE)).render()
+  assert.match(tcp.callers, /"max_connect_attempts":10,"cluster":"clusterset_80~[^"]*","backoff_options"/)
+  const http = (await importing(context, { dc2: 'http', dc3: 'http' })).render()
+  assert.match(http.callers, /"cluster":"clusterset_80~[^{]*\{"retry_on":"connect-failure","num_retries":9/)
 })
 
 test('with session affinity, callers prefer the local datacenter and spread over the others', async (context) => {

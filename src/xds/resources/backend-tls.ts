@@ -9,6 +9,7 @@ import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
 import type { IngressConfig, ResolvedUpstream, TableTarget } from '#mesh'
 import { typed } from '../messages.ts'
+import { importTcpRetries } from './cluster-set.ts'
 import { tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import { certificateSecretName } from './ingress-tls.ts'
 import type { Cluster, ProxyResources, TransportSocket } from './kinds.ts'
@@ -61,7 +62,13 @@ export function backendTlsResources(
     address: socketOf(upstream),
     stat_prefix: 'backend_tls',
     enable_reuse_port: false,
-    filter_chains: [{ filters: [tcpProxyWithRetries('backend_tls', tcpDestination(upstream.Splits))] }],
+    filter_chains: [
+      {
+        filters: [
+          tcpProxyWithRetries('backend_tls', { ...tcpDestination(upstream.Splits), ...importTcpRetries([upstream]) }),
+        ],
+      },
+    ],
   }))
   return { clusters: [...clusters.values()], listeners }
 }

@@ -7,7 +7,15 @@
  * balances n members, and Envoy scales the shares of the others up when one has no usable endpoint.
  */
 import { hash } from 'node:crypto'
-import type { ResolvedCluster, ResolvedTarget, SidecarConfig } from '#mesh'
+import type { DiscoveryGraphNode } from '#codec'
+import {
+  clusterSetPolicyOf,
+  type ResolvedCluster,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+  type SidecarConfig,
+} from '#mesh'
+import type { TcpDestination } from './http-manager.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
 
@@ -51,6 +59,33 @@ export const exporterSettings = (target: ResolvedTarget, protocol: string): Part
   ...(!isLocal(target) &&
     http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
 })
+
+/**
+ * Connect attempts for a call to an import. Envoy cannot direct a retry to another member of an aggregate cluster, so a
+ * call may fail once at each gateway for each exporter that is down or has no ready pod. The number is constant, because
+ * a change would drain the TCP connections.
+ */
+export const IMPORT_CONNECT_ATTEMPTS = 10
+
+/** Whether a node of a discovery chain leads to the exporters of an import. */
+export const isImportNode = (node: DiscoveryGraphNode | null): boolean =>
+  node !== null && clusterSetPolicyOf(node) !== undefined
+
+/** Whether an upstream calls an import. */
+export const isImport = (upstream: ResolvedUpstream | undefined): boolean =>
+  Object.values(upstream?.Chain.Nodes ?? {}).some(isImportNode)
+
+/**
+ * Returns the retry settings of a TCP proxy if one of its upstreams is an import. Envoy ejects an endpoint on its main
+ * thread, so without a pause a worker can use up all attempts on an exporter that refuses them at once.
+ */
+export const importTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
+  upstreams.some(isImport)
+    ? {
+        max_connect_attempts: IMPORT_CONNECT_ATTEMPTS,
+        backoff_options: { base_interval: '0.025s', max_interval: '0.250s' },
+      }
+    : {}
 
 /**
  * Outlier detection may eject every endpoint of every exporter. Envoy then uses them all, so that ejection causes no

@@ -14,6 +14,7 @@ import {
   tableTargets,
 } from '#mesh'
 import { backendTlsClusterName, backendTlsResources } from './backend-tls.ts'
+import { importTcpRetries } from './cluster-set.ts'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { CLOSE_CONNECTION_FILTER, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
@@ -112,7 +113,8 @@ function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams
         : upstream.Splits
     return own.map((split) => ({ ...split, Weight: (split.Weight * Weight) / total }))
   })
-  const first = backends.map(({ Upstream }) => upstreams.get(Upstream)).find(Boolean)
+  const called = backends.map(({ Upstream }) => upstreams.get(Upstream))
+  const first = called.find(Boolean)
   if (!first) return CLOSE_CONNECTION_FILTER
-  return tcpProxyWithRetries(upstreamStatPrefix(first), tcpDestination(splits))
+  return tcpProxyWithRetries(upstreamStatPrefix(first), { ...tcpDestination(splits), ...importTcpRetries(called) })
 }

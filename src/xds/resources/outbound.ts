@@ -8,6 +8,7 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
+import { importTcpRetries } from './cluster-set.ts'
 import { httpConnectionManager, type TcpDestination, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { CORS_FILTER } from './route-filters.ts'
@@ -93,7 +94,11 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
   if (!isHttp(upstream))
-    return tcpProxyWithRetries(statPrefix, { ...tcpDestination(Splits), ...tcpHashPolicy(upstream) })
+    return tcpProxyWithRetries(statPrefix, {
+      ...tcpDestination(Splits),
+      ...tcpHashPolicy(upstream),
+      ...importTcpRetries([upstream]),
+    })
   return httpConnectionManager({
     statPrefix,
     protocol: Protocol,

@@ -12,9 +12,10 @@ import {
 } from '#mesh'
 import type { Message } from '../messages.ts'
 import { backendTlsClusterName } from './backend-tls.ts'
+import { isImport } from './cluster-set.ts'
 import type { Route } from './kinds.ts'
 import { corsFields, headerFields, redirectRoutes, rewriteFields } from './route-filters.ts'
-import { DEFAULT_RETRIES, hashPolicies, RETRY_OTHER_HOST, toEnvoyHeaderFields } from './routes.ts'
+import { DEFAULT_RETRIES, hashPolicies, IMPORT_RETRIES, RETRY_OTHER_HOST, toEnvoyHeaderFields } from './routes.ts'
 import { routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
@@ -84,7 +85,7 @@ function sharesOf(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstream
     const mirrors = filters.flatMap(({ Mirrors }) => Mirrors)
     const action: Action = {
       ...rewriteFields(filters, route.Match.Path),
-      ...retryFields(route),
+      ...retryFields(route, upstreams),
       ...mirrorFields(mirrors, route.IsGrpc, upstreams),
     }
     return parts.map((part) => ({
@@ -167,8 +168,9 @@ function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<
   return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', idleMs) }
 }
 
-function retryFields({ Retry, BackendTimeoutMs }: TableRoute): Action {
-  if (!Retry) return DEFAULT_RETRIES
+function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstreams: Upstreams): Action {
+  if (!Retry)
+    return Backends.some(({ Upstream }) => isImport(upstreams.get(Upstream))) ? IMPORT_RETRIES : DEFAULT_RETRIES
   const { Attempts, Codes, BackoffMs } = Retry
   return {
     retry_policy: {

@@ -13,6 +13,7 @@ import type {
 } from '#codec'
 import { type ResolvedUpstream, withoutDisclosure } from '#mesh'
 import { type Message, typed } from '../messages.ts'
+import { IMPORT_CONNECT_ATTEMPTS, isImportNode } from './cluster-set.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
 import { headerMatch, methodMatch } from './matches.ts'
 import { routeTimeout, seconds } from './values.ts'
@@ -149,13 +150,14 @@ function matchOf(http: RouteHttpMatch | null): Match {
 }
 
 /** The settings of a route to a resolver node. The route's own RequestTimeout overrides the resolver's. */
-function actionOf(destination: RouteDestination | undefined, { Resolver, LoadBalancer }: DiscoveryGraphNode): Action {
+function actionOf(destination: RouteDestination | undefined, node: DiscoveryGraphNode): Action {
+  const { Resolver, LoadBalancer } = node
   return {
     ...hashPolicies(LoadBalancer),
     ...(destination?.PrefixRewrite ? { prefix_rewrite: destination.PrefixRewrite } : {}),
     ...routeTimeout('timeout', Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS),
     ...routeTimeout('idle_timeout', Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
-    ...retryPolicy(destination),
+    ...(isImportNode(node) ? IMPORT_RETRIES : retryPolicy(destination)),
   }
 }
 
@@ -177,6 +179,11 @@ export const RETRY_OTHER_HOST: RetryPolicy = {
  */
 export const DEFAULT_RETRIES: Action = {
   retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...RETRY_OTHER_HOST },
+}
+
+/** The retry policy for a ServiceImport, to which no service-router applies. */
+export const IMPORT_RETRIES: Action = {
+  retry_policy: { ...DEFAULT_RETRIES.retry_policy, num_retries: IMPORT_CONNECT_ATTEMPTS - 1 },
 }
 
 function retryPolicy(destination: RouteDestination | undefined): Action {
