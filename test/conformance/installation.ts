@@ -17,6 +17,7 @@ const VALUES = {
   meshGateway: { replicas: 1 },
   connectInject: {
     default: true,
+    initContainer: SMALL,
     sidecarProxy: SMALL,
     apiGateway: { enabled: true, allNamespaces: true, meshRoutes: true, managedGatewayClass: SMALL },
     multiClusterServices: { enabled: true },

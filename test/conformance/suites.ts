@@ -52,6 +52,8 @@ const gatewayApiArgs = (profiles: string, tests: readonly string[]): string[] =>
   '-gateway-class=consul',
   `-conformance-profiles=${profiles}`,
   '-cleanup-base-resources=false',
+  // In parallel, the tests create more Gateways than one node can schedule, and each test waits for all of them.
+  '-disable-parallel-tests',
   '-report-output=report.yaml',
   ...IMPLEMENTATION,
   // The suite writes no report without these two.
