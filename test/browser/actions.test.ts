@@ -64,8 +64,9 @@ test('an intention for one source datacenter coexists with the intention for all
   assert.equal(made.Action, 'allow')
   await button(page, 'Delete').click()
   await page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).click()
+  // The list must be on screen before a missing row means anything.
+  await page.getByRole('link', { name: /deny web (?!in dc2).*music/ }).waitFor()
   await page.getByRole('link', { name: /web in dc2.*music/ }).waitFor({ state: 'detached' })
-  await page.getByRole('link', { name: /web.*music/ }).waitFor()
   await client.expect('DELETE', '/v1/connect/intentions/exact', { query })
 })
 
