@@ -14,6 +14,8 @@ import type { QueryTimeouts } from './timeouts.ts'
 export interface EndpointsOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
+  /** Whether WAN federation is enabled; true by default. */
+  readonly isFederated?: boolean
   readonly state: State
   readonly router: Router
   readonly ports: Ports

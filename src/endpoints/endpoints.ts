@@ -136,6 +136,7 @@ export class Endpoints {
       get primaryDatacenter() {
         return options.primaryDatacenter
       },
+      isFederated: options.isFederated ?? true,
       allowsWithoutIntention: allowsWithoutIntention(this.acl),
       wallMs: () => clock.wallMs(),
       distancesFrom: (source) => distancesFrom(state, datacenter, source),

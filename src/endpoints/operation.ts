@@ -91,6 +91,8 @@ export interface OperationBase<A extends RoutedArgs, R> {
 export interface ReadContext {
   readonly datacenter: string
   readonly primaryDatacenter: string
+  /** Whether WAN federation is enabled. Without it, the datacenter publishes no federation state. */
+  readonly isFederated: boolean
   /** Whether a connection between services is allowed when no intention matches. */
   readonly allowsWithoutIntention: boolean
   /** Returns the Unix time in milliseconds. Use it only for expiry checks. */

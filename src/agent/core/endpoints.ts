@@ -45,6 +45,7 @@ export function makeEndpoints(
     get primaryDatacenter() {
       return config.primaryDatacenter
     },
+    isFederated: config.connect.enableMeshGatewayWanFederation,
     state,
     router: federation.router,
     ports: {

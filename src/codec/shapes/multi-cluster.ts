@@ -141,7 +141,7 @@ export type ServiceExportsRequest = ReturnType<typeof ServiceExportsRequest.of>
 const multiClusterServices = {
   Enabled: bool,
   Exports: list(ServiceExport),
-  /** `namespace/name` of the exports that the primary has stored for the other datacenters. */
+  /** `namespace/name` of the exports that the primary has stored for the other datacenters; all without federation. */
   Shared: list(string),
   /** Those of `Shared` that lack endpoints because of a limit. */
   SharedWithoutEndpoints: list(string),

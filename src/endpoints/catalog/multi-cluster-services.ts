@@ -31,12 +31,13 @@ export const listMultiClusterServices = readOperation({
     // A partial list would make the controller delete the other imports.
     permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
   },
-  query(tx, _, { datacenter }) {
+  query(tx, _, { datacenter, isFederated }) {
     const trust = tx.federationTrust()
     const isAccepted = exportPermission(trust, datacenter)
     const stored = validExportsOf(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
-    const shared = [...stored.values()].filter(isAccepted)
     const Exports = tx.serviceExports.all()
+    // Without federation, this datacenter is the whole cluster set.
+    const shared = isFederated ? [...stored.values()].filter(isAccepted) : Exports
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
       Exports,

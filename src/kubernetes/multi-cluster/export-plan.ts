@@ -135,7 +135,7 @@ export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined
 }
 
 const NOT_SHARED =
-  'Only this cluster imports the Service so far. If that lasts, this datacenter is not federated, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
+  'Only this cluster imports the Service so far. If that lasts, this datacenter has left the federation, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
 const NOT_GRANTED =
   'Only this cluster imports the Service. This datacenter has joined by invitation, so the others ignore its export until you grant it the service with `hanse federation grant` in the primary datacenter.'
 
@@ -167,7 +167,7 @@ export function exportConditions(
     return [
       VALID,
       shared.has(id)
-        ? condition('Ready', true, 'Exported', `The Service is exported to the federation.${omitted}`)
+        ? condition('Ready', true, 'Exported', `The Service is exported to the cluster set.${omitted}`)
         : notGranted.has(id)
           ? condition('Ready', false, 'NotGranted', NOT_GRANTED)
           : condition('Ready', false, 'Pending', NOT_SHARED),

@@ -126,8 +126,14 @@ test('the controller', { timeout: 60_000 }, async (context) => {
     assert.deepEqual([slice.endpoints[0].addresses, slice.ports[0].port, others], [['10.0.0.1'], 8080, []])
     assert.equal(slice.metadata.ownerReferences[0].uid, metadata.uid)
     assert.equal(slice.metadata.labels[SERVICE_NAME_LABEL], undefined, 'kube-proxy would use the slice')
-    assert.equal(api.read(SERVICE_EXPORTS, 'cart').status.conditions[0].reason, 'Valid')
   })
+
+  await context.test('reports the export as ready, although the cluster is not federated', () =>
+    until('the export is ready', () => {
+      const [valid, ready] = api.read(SERVICE_EXPORTS, 'cart').status.conditions
+      assert.deepEqual([valid.reason, ready.status, ready.reason], ['Valid', 'True', 'Exported'])
+    }),
+  )
 
   await context.test("leaves another implementation's import unchanged, and warns once", () => {
     assert.deepEqual(api.read(SERVICE_IMPORTS, 'taken'), foreign)
