@@ -99,6 +99,16 @@ test('at the limit of a namespace or of the datacenter, exports can only be chan
   assert.equal(state.read((tx) => tx.serviceExports.all()).value.length, 2_000)
 })
 
+test('beyond the total size, exports can only shrink', async (t) => {
+  const { apply, state } = await datacenter(t)
+  await apply({ Settings: { Enabled: false } })
+  const large = { Annotations: { a: 'x'.repeat(8_000) } }
+  for (const namespace of 'abcdef')
+    await state.write((tx) => many(namespace, 90, large).map((each) => tx.putServiceExport(each)))
+  await assert.rejects(apply({ Put: [exported('g/new')] }), /limit of 4194304 bytes/)
+  assert.equal(await apply({ Put: [exported('a/s0')] }), true)
+})
+
 test("another datacenter's invalid and excess exports are skipped", () => {
   assert.deepEqual([...validExportsOf([exported('a/B'), exported('a/b')]).keys()], ['a/b'])
   assert.equal(validExportsOf(many('a', 2_001)).size, 2_000)

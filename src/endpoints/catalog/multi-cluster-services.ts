@@ -96,10 +96,22 @@ export const applyServiceExports = writeOperation({
 
 const invalid = (problem: string) => endpointError('SERVICE_EXPORT_INVALID', { problem })
 
+const sizes = new WeakMap<ServiceExport, number>()
+
+function bytesOf(records: readonly ServiceExport[]): number {
+  return records.reduce((sum, record) => {
+    const size = sizes.get(record) ?? encode(ServiceExport, record).length
+    sizes.set(record, size)
+    return sum + size
+  }, 0)
+}
+
 /** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
 function limitProblem(before: readonly ServiceExport[], after: readonly ServiceExport[]): string | undefined {
-  const { exports: limit, exportsPerNamespace } = SERVICE_EXPORT_LIMITS
+  const { exports: limit, exportsPerNamespace, totalBytes } = SERVICE_EXPORT_LIMITS
   if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} exports`
+  if (bytesOf(after) > Math.max(totalBytes, bytesOf(before)))
+    return `the datacenter's exports have reached the limit of ${totalBytes} bytes`
   const had = Map.groupBy(before, ({ Namespace }) => Namespace)
   const [full] =
     [...Map.groupBy(after, ({ Namespace }) => Namespace)].find(
@@ -119,6 +131,6 @@ function validate(puts: readonly ServiceExport[], deletes: readonly string[]): v
     if (problem !== undefined)
       throw invalid(`Put[${at}] (${JSON.stringify(exportIdOf(record).slice(0, 127))}): ${problem}`)
   }
-  const bytes = puts.reduce((sum, record) => sum + encode(ServiceExport, record).length, 0)
+  const bytes = bytesOf(puts)
   if (bytes > requestBytes) throw invalid(`the exports have ${bytes} bytes; the limit is ${requestBytes}`)
 }

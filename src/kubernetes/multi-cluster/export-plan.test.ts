@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MultiClusterServices, type ServiceExport } from '#codec'
 import { mergeExports, SERVICE_EXPORT_LIMITS } from '#mesh'
-import { type ExportPlan, exportConditions, planExports } from './export-plan.ts'
+import { type ExportPlan, exportConditions, planExports, textOf } from './export-plan.ts'
 import { exportChanges } from './export-writes.ts'
 import { type ExportableService, type ServiceExportObject, type SliceObject, trimSlice } from './objects.ts'
 
@@ -96,6 +96,34 @@ test('a full namespace loses only its own newest export', () => {
   assert.deepEqual(
     plans.filter(({ refusal }) => refusal).map((plan) => [plan.object.metadata.name, ...conditionsOf(plan)]),
     [['new', 'Valid=True Valid', 'Ready=False Failed']],
+  )
+})
+
+test('a namespace that exceeds its size loses ClusterIP endpoints first, and its newest exports last', () => {
+  const slices = [sliceOf(...Array.from({ length: 500 }, (_, at) => `10.0.${at >> 8}.${at & 255}`))]
+  const spec = { exportedAnnotations: { a: 'x'.repeat(8_000) } }
+  const planned = (length: number) => {
+    const large = Array.from({ length }, (_, at) => ({ metadata: { ...metadata, name: `s${100 + at}` }, spec }))
+    const newest = ['shop', 'tiny'].map((namespace) => ({ metadata: { ...metadata, namespace, name: 'z' }, spec }))
+    const plans = planExports([...large, ...newest], {
+      isInMesh: () => true,
+      serviceOf: (key) => (key === 'shop/z' ? { metadata, spec: { clusterIP: 'None' } } : SERVICE),
+      slicesOf: () => slices,
+    })
+    const own = plans.flatMap(({ record }) => (record?.Namespace === 'shop' ? textOf(record) : []))
+    assert.ok(own.join('').length <= SERVICE_EXPORT_LIMITS.bytesPerNamespace)
+    return plans.slice(-3).map(({ record }) => (record ? (record.EndpointsOmitted ? 'bare' : 'whole') : 'refused'))
+  }
+  assert.deepEqual(planned(100), ['bare', 'whole', 'whole'])
+  assert.deepEqual(planned(135), ['refused', 'refused', 'whole'])
+})
+
+test('an export that shrinks is written before one that takes its space', () => {
+  const servers = serversWith(recordOf({ slices: [sliceOf('10.0.0.1')] }))
+  const { puts } = exportChanges(servers, [{ ...recordOf(), Name: 'added' }, recordOf()])
+  assert.deepEqual(
+    puts.map(({ Name }) => Name),
+    ['cart', 'added'],
   )
 })
 

@@ -105,23 +105,57 @@ function planExport(object: ServiceExportObject, context: ExportContext): Export
   return { object, record: serviceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
 }
 
-/** Plans all exports. At a limit, the newest ones are refused. */
+/** An amount that the namespaces share. */
+class Quota {
+  readonly #perNamespace: number
+  readonly #used = new Map<string, number>()
+  #free: number
+
+  constructor(total: number, perNamespace: number) {
+    this.#free = total
+    this.#perNamespace = perNamespace
+  }
+
+  /** @returns false, and takes nothing, if the amount does not fit */
+  take(namespace: string, amount: number): boolean {
+    const used = (this.#used.get(namespace) ?? 0) + amount
+    if (amount > this.#free || used > this.#perNamespace) return false
+    this.#used.set(namespace, used)
+    this.#free -= amount
+    return true
+  }
+}
+
+const withoutEndpoints = (record: ServiceExport): ServiceExport =>
+  record.Slices?.length ? { ...record, Slices: null, EndpointsOmitted: true } : record
+
+/** Plans all exports. At a limit, the newest ones lose their endpoints, and only then are refused. */
 export function planExports(objects: readonly ServiceExportObject[], context: ExportContext): readonly ExportPlan[] {
-  const { exports: limit, exportsPerNamespace } = SERVICE_EXPORT_LIMITS
-  const counts = new Map<string, number>()
-  let total = 0
-  return objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${keyOf(each)}`)).map((object) => {
+  const { exports: limit, exportsPerNamespace, totalBytes, bytesPerNamespace } = SERVICE_EXPORT_LIMITS
+  const [count, bytes] = [new Quota(limit, exportsPerNamespace), new Quota(totalBytes, bytesPerNamespace)]
+  const oldestFirst = objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${keyOf(each)}`))
+  const plans = oldestFirst.map((object): ExportPlan => {
     const plan = planExport(object, context)
     if (plan.record === undefined) return plan
-    const count = counts.get(plan.record.Namespace) ?? 0
-    if (total < limit && count < exportsPerNamespace) {
-      counts.set(plan.record.Namespace, count + 1)
-      total++
-      return plan
-    }
-    const message = `A cluster can export ${limit} Services, and a namespace ${exportsPerNamespace}.`
-    return { object, refusal: [VALID, condition('Ready', false, 'Failed', message)] }
+    const refused = (message: string) => ({ object, refusal: [VALID, condition('Ready', false, 'Failed', message)] })
+    if (!count.take(plan.record.Namespace, 1))
+      return refused(`A cluster can export ${limit} Services, and a namespace ${exportsPerNamespace}.`)
+    if (!bytes.take(plan.record.Namespace, textOf(withoutEndpoints(plan.record)).length))
+      return refused(`A cluster's exports can have ${totalBytes} bytes, and a namespace's ${bytesPerNamespace}.`)
+    return plan
   })
+  // Only a headless Service needs its endpoints to be called.
+  const headlessFirst = plans
+    .flatMap(({ record }) => record ?? [])
+    .sort((a, b) => Number(b.Headless) - Number(a.Headless))
+  const whole = new Set(
+    headlessFirst.filter((each) =>
+      bytes.take(each.Namespace, textOf(each).length - textOf(withoutEndpoints(each)).length),
+    ),
+  )
+  return plans.map((plan) =>
+    plan.record === undefined || whole.has(plan.record) ? plan : { ...plan, record: withoutEndpoints(plan.record) },
+  )
 }
 
 /** The same text for equal records, whether a list is empty or null. */
@@ -130,8 +164,8 @@ export const textOf = (record: ServiceExport): string =>
 
 /** Whether two records differ at most in their endpoints. */
 export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined): boolean {
-  const withoutEndpoints = { Slices: null, EndpointsOmitted: false }
-  return b !== undefined && textOf({ ...a, ...withoutEndpoints }) === textOf({ ...b, ...withoutEndpoints })
+  const noEndpoints = { Slices: null, EndpointsOmitted: false }
+  return b !== undefined && textOf({ ...a, ...noEndpoints }) === textOf({ ...b, ...noEndpoints })
 }
 
 const NOT_SHARED =

@@ -24,10 +24,13 @@ export function exportChanges(
   wanted: readonly ServiceExport[] | undefined,
 ): ExportChanges {
   const stored = new Map(servers.Exports?.map((record) => [exportIdOf(record), record]))
-  const puts = (wanted ?? []).filter((record) => {
+  const changed = (wanted ?? []).flatMap((record) => {
     const before = stored.get(exportIdOf(record))
-    return before === undefined || textOf(before) !== textOf(record)
+    const [old, text] = [before === undefined ? '' : textOf(before), textOf(record)]
+    return old === text ? [] : [{ record, growth: text.length - old.length }]
   })
+  // Shrinking exports come first, so that no batch exceeds the servers' limit on the total size.
+  const puts = changed.sort((a, b) => a.growth - b.growth).map(({ record }) => record)
   const ids = new Set(wanted?.map(exportIdOf))
   const deletes = [...stored.keys()].filter((id) => !ids.has(id))
   const enabled = servers.Enabled === (wanted !== undefined) ? undefined : !servers.Enabled

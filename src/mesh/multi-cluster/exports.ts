@@ -28,6 +28,9 @@ export const SERVICE_EXPORT_LIMITS = {
   metadataCharacters: 8_192,
   /** Encoded size of one export. */
   bytes: 128 * 1024,
+  /** Encoded size of all exports. The controller reads them all after each change. */
+  totalBytes: 4 * 1024 * 1024,
+  bytesPerNamespace: 1024 * 1024,
   /** Encoded size of the exports in a federation state. */
   sharedBytes: 384 * 1024,
 } as const
