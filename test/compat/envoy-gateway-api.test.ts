@@ -173,6 +173,7 @@ const RULES = [
   at('/tls-san', secure({ Hostname: 'other.test', DNSNames: ['app.test'] })),
   at('/tls-name', secure({ Hostname: 'other.test' })),
   at('/tls-ca', secure({ CACertificates: otherCa.certPem })),
+  at('/tls-invalid', { Backends: [to('a', {}, { InvalidTLS: true })] }),
 ]
 
 function gatewayRecord(): object {
@@ -410,8 +411,8 @@ test('a listener with client CAs admits only their clients, unless it allows ins
 test('the gateway verifies an application that has TLS, and presents its client certificate', async () => {
   const { sni, client } = (await ask('/tls')).seen
   assert.deepEqual([sni, client], ['app.test', 'edge.test'])
-  const outcomes = await Promise.all(['/tls-san', '/tls-name', '/tls-ca'].map((path) => who(path)))
-  assert.deepEqual(outcomes, ['secure', 503, 503])
+  const outcomes = await Promise.all(['/tls-san', '/tls-name', '/tls-ca', '/tls-invalid'].map((path) => who(path)))
+  assert.deepEqual(outcomes, ['secure', 503, 503, 500])
 })
 
 test('a TCPRoute splits connections, and closes the share of an invalid backend', async () => {

@@ -84,6 +84,8 @@ export const GatewayTarget = struct('GatewayTarget', {
   /** Whether the target is a ServiceImport: the service in all clusters that export it. */
   ClusterSet: bool,
   TLS: pointer(GatewayBackendTls),
+  /** Whether the target's BackendTLSPolicy is invalid. The target is then invalid for gateways, but not for sidecars. */
+  InvalidTLS: bool,
   /**
    * Whether the cluster has no such Kubernetes Service. The target is then invalid while its discovery chain leads to
    * no instance, healthy or not. Otherwise it is a service on machines or in another datacenter.

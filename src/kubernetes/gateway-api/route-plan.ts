@@ -1,7 +1,7 @@
 /**
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
-import { type ConfigEntry, GatewayTarget, type KubernetesRoute, type ServiceParent } from '#codec'
+import type { ConfigEntry, GatewayTarget, KubernetesRoute, ServiceParent } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { BackendTlsPolicies, type PolicyObjects, type PolicyPlan } from './backend-tls.ts'
 import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
@@ -187,7 +187,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       // A TCPRoute forwards the client's own bytes, which may already be TLS.
       if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
       const TLS = context.policies.use(service, port, gateways)
-      return TLS === 'invalid' ? GatewayTarget.of({}) : { ...target, TLS }
+      return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }
     },
     nameOf(backend: Backend): string | undefined {
       const found = resolved.get(backend)

@@ -190,7 +190,9 @@ test('the oldest BackendTLSPolicy of a port applies, and the requests fail if it
   })
   const outcome = (policies: readonly BackendTlsPolicy[], kind?: RouteKind) => {
     const plan = planned([{ backendRefs: [CART, { ...CART, port: 443 }] }], { policies, configMapOf }, kind)
-    const targets = plan.targets.flat().map(({ Service, TLS }) => TLS?.Hostname ?? Service)
+    const targets = plan.targets
+      .flat()
+      .map(({ Service, TLS, InvalidTLS }) => (InvalidTLS ? '' : (TLS?.Hostname ?? Service)))
     return [...targets, ...plan.policies.flatMap(({ ancestors }) => ancestors.map(summary))]
   }
   const https = { sectionName: 'https' }

@@ -38,6 +38,14 @@ test('matches are ordered by path, method, headers and query, and then by age, n
   assert.deepEqual(order, ['a3', 'a2', 'old4', 'old3', 'a1', 'b3', 'old2', 'b2', 'b1', 'old0', 'old1', 'a0', 'b0'])
 })
 
+test('an invalid BackendTLSPolicy fails the requests of a gateway, but not those of a sidecar', () => {
+  const Rules = [{ Backends: [{ Weight: 1, Target: { Service: 'api', InvalidTLS: true } }] }]
+  const record = KubernetesRoute.fromJson({ Kind: 'HTTPRoute', Rules }, '', { unknownKeys: 'refuse' })
+  const upstreamOf = (originatesTls: boolean) =>
+    compileRoutes([record], ({ Service: id }) => ({ id }), { originatesTls }).routes[0]?.Backends[0]?.Upstream
+  assert.deepEqual([true, false].map(upstreamOf), ['', 'api'])
+})
+
 const PORTS = [
   { Port: 80, Name: '', Protocol: '', Default: true },
   { Port: 81, Name: 'h2c', Protocol: 'http2', Default: false },

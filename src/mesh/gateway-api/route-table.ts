@@ -36,7 +36,7 @@ export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
  * Compiles the rules of routes, which may be in any order. Hostnames and parents are the caller's concern. Each rule of
  * a TCPRoute becomes a route that matches everything.
  *
- * @param options.originatesTls - whether the proxy applies a backend's `TLS`, as only gateways do
+ * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS`, as only gateways do
  */
 export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   records: readonly KubernetesRoute[],
@@ -47,7 +47,7 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   const routes = records.toSorted(byRouteAge).flatMap(({ ID, Kind, Rules }) => {
     const targetOf = (given: GatewayTarget): TableTarget => {
       const target = originatesTls ? given : { ...given, TLS: null }
-      const query = resolve(target, Kind)
+      const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, Kind)
       if (query) queries.set(query.id, query)
       return query ? { Upstream: query.id, TLS: target.TLS } : { Upstream: '', TLS: null }
     }

@@ -65,17 +65,20 @@ function listenerRoutes(records: readonly KubernetesRoute[], isGateway: (name: s
   return [...groups.values()].map((same) => ({
     listener: same[0]!.Listener,
     hostnames: same[0]!.route.Hostnames ?? [],
-    ...routeList(same.map(({ route }) => route)),
+    ...routeList(
+      same.map(({ route }) => route),
+      { originatesTls: true },
+    ),
   }))
 }
 
-function routeList(records: readonly KubernetesRoute[]): RouteList {
+function routeList(records: readonly KubernetesRoute[], options = { originatesTls: false }): RouteList {
   const targets = new Map<string, GatewayTarget>()
-  const { routes } = compileRoutes(records, (target) => {
+  const resolve = (target: GatewayTarget) => {
     if (target.Service === '') return undefined
     const id = String(targets.size)
     targets.set(id, target)
     return { id }
-  })
-  return { routes, targets }
+  }
+  return { routes: compileRoutes(records, resolve, options).routes, targets }
 }
