@@ -34,7 +34,11 @@ export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/norm
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
-export { kubernetesGatewayEnvoyProblem, kubernetesRouteEnvoyProblem } from './gateway-api/envoy-problems.ts'
+export {
+  bytesPerHost,
+  kubernetesGatewayEnvoyProblem,
+  kubernetesRouteEnvoyProblem,
+} from './gateway-api/envoy-problems.ts'
 export { isServedFromRecord, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
 export {
   GATEWAY_API_LIMITS,

@@ -6,6 +6,7 @@ import { GATEWAY_API_LIMITS } from '#mesh'
 import { BackendTlsPolicies, type PolicyObjects, type PolicyPlan } from './backend-tls.ts'
 import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
 import type { EntryContext } from './entries.ts'
+import { MeshRouteBudget } from './mesh-route-budget.ts'
 import {
   acceptedCondition,
   byAge,
@@ -88,6 +89,7 @@ interface Context {
   readonly policies: BackendTlsPolicies
   /** The number of records so far, by namespace. The empty key has the total. */
   readonly counts: Map<string, number>
+  readonly meshBudget: MeshRouteBudget
 }
 
 const MAX_LISTED_PROBLEMS = 8
@@ -101,6 +103,7 @@ export function planRoutes(parents: readonly RouteParent[], objects: RouteObject
     resolve: backendResolver(objects),
     policies: new BackendTlsPolicies(objects, parents),
     counts: new Map(),
+    meshBudget: new MeshRouteBudget(),
   }
   const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
     .sort((a, b) => byAge(a.route, b.route))
@@ -128,7 +131,11 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   const references = referencesOf(kind, route, accepted, context)
   const translated = translateRoute(kind, route, references)
   const rejection = translated.rejection ?? (accepted.length > 0 ? takeRecord(route, context.counts) : undefined)
-  const parents = attachments.map(({ parentRef, refusal = rejection, accepted: own, parent, listeners }) => ({
+  const ports = accepted.flatMap(({ services }) => services)
+  const overBudget = rejection ? undefined : context.meshBudget.take(translated.record, ports.length)
+  // The route's Gateways have a budget of their own.
+  const outcomes = attachments.map((each) => (each.parent ? each : { ...each, refusal: each.refusal ?? overBudget }))
+  const parents = outcomes.map(({ parentRef, refusal = rejection, accepted: own, parent, listeners }) => ({
     parentRef,
     gateway: parent?.service,
     isInEntry: listeners.some(({ isInEntry }) => isInEntry),
@@ -154,7 +161,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   const Gateways = listeners.flatMap(([{ recordName }, Gateway]) =>
     recordName === undefined ? [] : [{ Gateway, Listener: recordName }],
   )
-  const Services = accepted.flatMap(({ services }) => services)
+  const Services = overBudget ? [] : ports
   const entryParents = listeners.flatMap(([{ isInEntry, plan }, Name]) =>
     isInEntry ? [{ Name, SectionName: plan.listener.name }] : [],
   )

@@ -131,3 +131,32 @@ test("a route is published at once, but its status waits until the parent's conf
   assert.deepEqual([early.isPending, portsOf(early)], [true, [80, 7070]])
   assert.equal(planOf(route([parent()])).isPending, false)
 })
+
+test('a namespace whose routes would overload sidecars loses its newest routes, and the others lose none', () => {
+  const many = <T>(length: number, make: (at: number) => T) => Array.from({ length }, (_, at) => make(at))
+  const ports = many(40, (at) => ({ port: 1 + at, appProtocol: 'http' }))
+  const set = [{ name: 'x', value: 'x'.repeat(4_000) }]
+  const large = () => [
+    {
+      filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set } }],
+      matches: many(20, (at) => ({ path: { value: `/${at}` } })),
+    },
+  ]
+  const wide = (at: number) =>
+    many(16, (rule) => ({ backendRefs: many(16, (each) => ({ name: `vm-${at}-${rule}-${each}`, port: 80 })) }))
+  for (const [rulesOf, port, fitting, message] of [
+    [large, {}, 2, /^False LimitExceeded: .* "shop" would take \d+ bytes/],
+    [wide, { port: 1 }, 7, /^False LimitExceeded: .* "shop" would have more than 2000 backends/],
+  ] as const) {
+    const HTTPRoute = [...many(fitting + 1, () => 'shop'), 'bank'].map((namespace, at) => ({
+      metadata: { name: `r${at}`, namespace, creationTimestamp: `2026-01-0${1 + at}T00:00:00Z` },
+      spec: { parentRefs: [parent({ namespace: 'shop', ...port })], rules: rulesOf(at) },
+    }))
+    const plans = planned({ HTTPRoute }, { services: [service('api', { ports })] })
+    assert.deepEqual(
+      plans.filter(({ record }) => record === undefined),
+      [plans[fitting]],
+    )
+    assert.match(accepted(plans[fitting]!), message)
+  }
+})

@@ -1,0 +1,43 @@
+/**
+ * Bounds what the routes of one namespace add to the sidecars that call their parents. No I/O.
+ *
+ * Envoy needs a copy of a route for each port of its parents, and the servers watch each backend for each calling
+ * service. The limits on single routes and on their number bound neither.
+ */
+import type { KubernetesRoute } from '#codec'
+import { bytesPerHost } from '#mesh'
+import { type Condition, condition } from './objects.ts'
+
+const MAX_BYTES = 8 * 1024 * 1024
+const MAX_BACKENDS = 2_000
+
+function backendsOf({ Rules }: KubernetesRoute): readonly string[] {
+  return (Rules ?? []).flatMap(({ Backends, Filters }) => {
+    const filters = [Filters, ...(Backends ?? []).map((backend) => backend.Filters)]
+    const all = [...(Backends ?? []), ...filters.flatMap(({ Mirrors }) => Mirrors ?? [])]
+    return all.map(({ Target: { Service, Port, ClusterSet } }) => `${Service} ${Port} ${ClusterSet}`)
+  })
+}
+
+export class MeshRouteBudget {
+  readonly #used = new Map<string, { readonly bytes: number; readonly backends: Set<string> }>()
+
+  /**
+   * Counts a route that applies to some ports of Services or ServiceImports. Call it for the oldest route first.
+   *
+   * @returns the `Accepted` condition for those parents if the route does not fit
+   */
+  take(route: KubernetesRoute, ports: number): Condition | undefined {
+    if (ports === 0) return undefined
+    const used = this.#used.get(route.Namespace) ?? { bytes: 0, backends: new Set<string>() }
+    const bytes = used.bytes + ports * bytesPerHost(route)
+    const added = new Set(backendsOf(route).filter((backend) => !used.backends.has(backend)))
+    const exceeded = (what: string) =>
+      condition('Accepted', false, 'LimitExceeded', `the mesh routes of namespace "${route.Namespace}" would ${what}`)
+    if (bytes > MAX_BYTES) return exceeded(`take ${bytes} bytes in a sidecar; the limit is ${MAX_BYTES}`)
+    if (used.backends.size + added.size > MAX_BACKENDS) return exceeded(`have more than ${MAX_BACKENDS} backends`)
+    for (const backend of added) used.backends.add(backend)
+    this.#used.set(route.Namespace, { ...used, bytes })
+    return undefined
+  }
+}
