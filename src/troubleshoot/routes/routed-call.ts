@@ -4,7 +4,7 @@
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import { type CallRequest, isFullRegexMatch, routeHeaderValues } from '#mesh'
 import { type CallFacts, type ServiceFacts, valueOr } from '../facts.ts'
-import { broken, type Hop, shellWord, warning, works } from '../hop.ts'
+import { broken, type Hop, shellWord, unknown, warning, works } from '../hop.ts'
 import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
 import type { PortRoutes, RoutedCall } from './route-facts.ts'
 
@@ -62,8 +62,9 @@ export function routeHops({ question, caller, routedPorts: ports, routed }: Call
       const problem = rule.Backends.length === 0 ? 'no backend' : 'an invalid backend'
       return broken('chain', `${call} matches ${which}, which has ${problem}`, { Command })
     }
-    const hint = backends.some(({ ClusterSet }) => ClusterSet) ? { Hint: 'a ServiceImport is not checked here' } : {}
     const text = `${which} sends ${call} to ${backends.map(describeTarget).join(', ')}`
-    return works('chain', text, { ...remedy, ...hint })
+    return backends.some(({ ClusterSet }) => ClusterSet)
+      ? unknown('chain', `${text}; a ServiceImport is not checked here`, remedy)
+      : works('chain', text, remedy)
   })
 }
