@@ -128,12 +128,12 @@ test('the controller', { timeout: 60_000 }, async (context) => {
     assert.equal(slice.metadata.labels[SERVICE_NAME_LABEL], undefined, 'kube-proxy would use the slice')
   })
 
-  await context.test('reports the export as ready, although the cluster is not federated', () =>
-    until('the export is ready', () => {
+  await context.test('reports the export as ready, although the cluster is not federated', async () => {
+    await until('the export is ready', () => {
       const [valid, ready] = api.read(SERVICE_EXPORTS, 'cart').status.conditions
       assert.deepEqual([valid.reason, ready.status, ready.reason], ['Valid', 'True', 'Exported'])
-    }),
-  )
+    })
+  })
 
   await context.test("leaves another implementation's import unchanged, and warns once", () => {
     assert.deepEqual(api.read(SERVICE_IMPORTS, 'taken'), foreign)
