@@ -46,6 +46,7 @@ export {
   kubernetesGatewayProblem,
   kubernetesRouteProblem,
 } from './gateway-api/record-problems.ts'
+export { fittingRoutes, MAX_GATEWAY_BYTES, routeSizesIn } from './gateway-api/route-budget.ts'
 export * from './gateway-api/route-table.ts'
 export {
   isMissingBackend,

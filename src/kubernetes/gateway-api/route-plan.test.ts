@@ -197,3 +197,50 @@ test('header values are literal text, a timeout of zero is none, and retries are
   assert.ok(Number(TimeoutFilter?.RequestTimeout) < 0)
   assert.deepEqual([RetryFilter?.NumRetries, RetryFilter?.RetryOnStatusCodes], [3, [503]])
 })
+
+/** A route whose copies take about 12 MiB on each gateway. */
+function largeRoute(name: string, day: number, gateways: readonly string[]): Route {
+  const set = Array.from({ length: 4 }, (_, at) => ({ name: `x-${at}`, value: 'x'.repeat(4_000) }))
+  const filters = [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set } }]
+  const matches = Array.from({ length: 48 }, (_, at) => ({ path: { type: 'Exact', value: `/${at}` } }))
+  const { spec } = route([{ ...TO_CART, matches, filters }], {
+    parentRefs: gateways.map((each) => ({ name: each, namespace: 'edge' })),
+    hostnames: Array.from({ length: 16 }, (_, at) => `${name}${at}.test`),
+  })
+  return { metadata: { name, namespace: 'large', creationTimestamp: `2026-01-0${day}T00:00:00Z` }, spec }
+}
+const acceptanceOf = ({ routes }: ReturnType<typeof planned>, name: string) => {
+  const { parents, record } = routes.find(({ route }) => route.metadata.name === name) ?? assert.fail(name)
+  return [parents.map(({ conditions }) => conditions[0]?.reason), record?.Gateways?.map(({ Gateway }) => Gateway)]
+}
+
+test('a route that does not fit into a gateway is not accepted there, but stays on its other gateways', () => {
+  const plan = planned({
+    gateways: [gateway('api', [HTTP]), gateway('other', [HTTP])],
+    httpRoutes: [
+      ...[largeRoute('a', 1, ['api']), largeRoute('b', 2, ['api']), largeRoute('c', 3, ['api', 'other'])],
+      ...[largeRoute('d', 4, ['api']), route([TO_CART])],
+    ],
+  })
+  assert.deepEqual(acceptanceOf(plan, 'b'), [['Accepted'], ['api']])
+  assert.deepEqual(acceptanceOf(plan, 'c'), [['LimitExceeded', 'Accepted'], ['other']])
+  assert.deepEqual(acceptanceOf(plan, 'd'), [['LimitExceeded'], undefined])
+  assert.deepEqual(acceptanceOf(plan, 'cart'), [['Accepted'], ['api']])
+  assert.deepEqual(
+    plan.gateways.map(({ listeners }) => listeners[0]?.routes),
+    [3, 1],
+  )
+})
+
+test("the routes of a namespace have one limit on all gateways, which does not affect another namespace's", () => {
+  const names = Array.from({ length: 12 }, (_, at) => `g${at}`)
+  const plan = planned({
+    gateways: names.map((name) => gateway(name, [HTTP])),
+    httpRoutes: [largeRoute('a', 1, names), route([TO_CART], { parentRefs: [{ name: 'g11', namespace: 'edge' }] })],
+  })
+  assert.deepEqual(acceptanceOf(plan, 'a'), [
+    names.map((_, at) => (at < 10 ? 'Accepted' : 'LimitExceeded')),
+    names.slice(0, 10),
+  ])
+  assert.deepEqual(acceptanceOf(plan, 'cart'), [['Accepted'], ['g11']])
+})

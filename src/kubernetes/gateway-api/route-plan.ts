@@ -17,6 +17,7 @@ import {
   type NamespaceLabelLookup,
   type RouteKind,
 } from './objects.ts'
+import { withinBudgets } from './route-budgets.ts'
 import { routeEntry } from './route-entries.ts'
 import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './route-objects.ts'
 import { listenersFor, type ParentListener, type RouteParent } from './route-parents.ts'
@@ -108,7 +109,7 @@ export function planRoutes(parents: readonly RouteParent[], objects: RouteObject
   const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
     .sort((a, b) => byAge(a.route, b.route))
     .map(({ kind, route }) => planRoute(kind, route, context))
-  return { routes, policies: context.policies.plans() }
+  return { routes: withinBudgets(routes, parents), policies: context.policies.plans() }
 }
 
 function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Context): readonly Attachment[] {

@@ -52,7 +52,7 @@ export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
 }
 
 /** A parent that does not accept the route anyway keeps its own reason. */
-function refused(parent: ParentPlan, reason: string, message: string): ParentPlan {
+export function refused(parent: ParentPlan, reason: string, message: string): ParentPlan {
   const changed = (each: Condition) => {
     if (each.type === 'PartiallyInvalid') return []
     return each.type === 'Accepted' && each.status === 'True' ? condition('Accepted', false, reason, message) : each

@@ -97,7 +97,10 @@ function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: Kubern
 
 /** Estimates the size of a rule in one virtual host: in the worst case, an Envoy route per match and backend. */
 function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
-  const sizeOf = (value: unknown) => JSON.stringify(value, (key, each) => (key === 'TLS' ? undefined : each)).length
+  // The controller and the servers must get the same size, although an empty list can become null on the way.
+  const counted = (key: string, each: unknown) =>
+    key === 'TLS' ? undefined : Array.isArray(each) && each.length === 0 ? null : each
+  const sizeOf = (value: unknown) => JSON.stringify(value, counted).length
   const copies = Backends?.length || 1
   const filters = copies * sizeOf(Filters) + sizeOf(Backends?.map((each) => each.Filters) ?? [])
   return (Matches?.length || 1) * filters + copies * sizeOf(Matches)
