@@ -12,6 +12,7 @@ import { awaitWithoutStuckTimer } from './progress.ts'
 
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
+const FORBIDDEN = 403
 const NOT_FOUND = 404
 
 export interface InformerOptions<T> extends ListOptions<T> {
@@ -24,6 +25,8 @@ export interface InformerOptions<T> extends ListOptions<T> {
   readonly onObject?: (now: T | undefined, before: T | undefined) => void
   /** If set, the informer stops and calls this when the API server does not serve the resource. */
   readonly onNotServed?: () => void
+  /** Called each time the API server denies a request. The informer keeps trying. */
+  readonly onForbidden?: (error: unknown) => void
 }
 
 export interface InformerDependencies {
@@ -81,6 +84,7 @@ export class Informer<T extends KubeObject> {
         if (signal.aborted) return
         const status = error instanceof HanseError ? error.facts['statusCode'] : undefined
         if (status === NOT_FOUND && this.#options.onNotServed) return this.#options.onNotServed()
+        if (status === FORBIDDEN) this.#options.onForbidden?.(error)
         // 410 Gone: the resource version has expired, so relist to pick up missed changes.
         if (status === GONE) version = ''
         else

@@ -11,6 +11,9 @@ export class GatewayApiInformers {
   readonly onChange: () => void
   readonly #dependencies: InformerDependencies
   readonly #all: { readonly ready: Promise<void> }[] = []
+  /** Fails the sync() that is waiting, if any. */
+  #failSync: ((error: unknown) => void) | undefined
+  readonly #callbacks = { onChange: () => this.onChange(), onForbidden: (error: unknown) => this.#failSync?.(error) }
 
   constructor(dependencies: InformerDependencies, onChange: () => void) {
     this.#dependencies = dependencies
@@ -19,7 +22,7 @@ export class GatewayApiInformers {
 
   /** Starts an informer for a built-in resource. */
   watch<T extends KubeObject>(options: Omit<InformerOptions<T>, 'onChange'>): Informer<T> {
-    const informer = new Informer<T>({ ...options, onChange: this.onChange }, this.#dependencies)
+    const informer = new Informer<T>({ ...options, ...this.#callbacks }, this.#dependencies)
     this.#all.push(informer)
     return informer
   }
@@ -29,13 +32,21 @@ export class GatewayApiInformers {
     resource: Resource,
     options: Omit<DiscoveredInformerOptions<T>, 'resource' | 'onChange'> = {},
   ): DiscoveredInformer<T> {
-    const informer = new DiscoveredInformer<T>({ ...options, resource, onChange: this.onChange }, this.#dependencies)
+    const informer = new DiscoveredInformer<T>({ ...options, resource, ...this.#callbacks }, this.#dependencies)
     this.#all.push(informer)
     return informer
   }
 
-  /** Resolves once every informer has its initial list. */
-  async sync(): Promise<void> {
-    await Promise.all(this.#all.map(({ ready }) => ready))
+  /**
+   * Resolves once every informer has its initial list. A kind that the controller may not list does not count as empty,
+   * because the plan would then delete gateways and routes, or drop the TLS of a backend.
+   *
+   * @throws KUBE_STATUS if the API server denies a request in the meantime
+   */
+  sync(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#failSync = reject
+      Promise.all(this.#all.map(({ ready }) => ready)).then(() => resolve(), reject)
+    })
   }
 }

@@ -7,6 +7,8 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
+import { kubernetesError } from '../errors.ts'
+import { LISTENER_SETS } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { TLS_DATA } from '../gateway-api/testing/certificates.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
@@ -33,15 +35,17 @@ async function cluster(context: TestContext) {
     ending.abort(new Error('the test has ended'))
     api.close()
   })
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
   return {
     kube,
+    api,
+    informers: () => new GatewayApiInformers(dependencies, () => {}),
     put(path: string, name: string, day: number, more: object = {}) {
       const namespace = path.endsWith('classes') ? {} : { namespace: 'shop' }
       const metadata = { name, ...namespace, creationTimestamp: `2026-01-0${day}T00:00:00Z` }
       kube.put(`${path}/${name}`, { metadata, ...more })
     },
     async start() {
-      const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
       const informers = new GatewayApiInformers(dependencies, () => {})
       const workloads = new GatewayWorkloads(settings, dependencies, informers)
       await informers.sync()
@@ -147,4 +151,17 @@ test('a class that is labeled with another release is left to that release', asy
   assert.deepEqual([...workloads.parentsOfOtherReleases()], ['Gateway/shop/of-consul', 'ListenerSet/shop/more'])
   await workloads.updateStatus()
   assert.equal(kube.objects.has(`${GROUP}/gatewayclasses/consul/status`), false)
+})
+
+test('a kind that the controller may not list fails the plan with the reason, until it is allowed', async (context) => {
+  const { api, put, informers } = await cluster(context)
+  put(`${GROUP}/listenersets`, 'more', 1)
+  const facts = { method: 'GET', path: `${GROUP}/listenersets`, statusCode: 403, reason: 'listenersets is forbidden' }
+  const denial = context.mock.method(api, 'list', () => Promise.reject(kubernetesError('KUBE_STATUS', facts)))
+  const all = informers()
+  const sets = all.discover(LISTENER_SETS)
+  await assert.rejects(all.sync(), /listenersets is forbidden/)
+  denial.mock.restore()
+  await all.sync()
+  assert.equal(sets.all.length, 1)
 })
