@@ -43,7 +43,12 @@ export async function install(clusters: Clusters): Promise<void> {
   const values = '-primary-values values.json -secondary-values values.json'
   clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
   // `federate` only warns if it fails to configure DNS, but the tests of clusterset.local depend on it.
-  for (const context of CONTEXTS) clusters.sh(`hanse k8s dns -context ${context}`)
+  for (const context of CONTEXTS) {
+    clusters.sh(`hanse k8s dns -context ${context}`)
+    // A running CoreDNS may take more than a minute to load the change, and a DNS test waits for only 20 s.
+    const rollout = `kubectl --context ${context} --namespace kube-system rollout`
+    clusters.sh(`${rollout} restart deployment/coredns && ${rollout} status deployment/coredns --timeout=120s`)
+  }
   const primary = new Installation(clusters, 'dc1')
   clusters.write('patch.json', DIALED_DIRECTLY)
   clusters.sh(primary.kubectl('patch proxydefaults/global --type merge --patch-file patch.json'))
