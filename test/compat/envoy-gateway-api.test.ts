@@ -428,6 +428,31 @@ test('a certificate whose files arrive after the gateway has started is served, 
   }
 })
 
+test('the weights of a route shift requests between ServiceImports', async () => {
+  const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/internal/${path}`, { body })
+  await put('multi-cluster-services', { Settings: { Enabled: true } })
+  for (const Name of ['blue', 'green']) {
+    const [named, Service] = [{ Namespace: 'shop', Name }, `shop_${Name}`]
+    await backend(Service, createServer(echo(Name)))
+    const record = { ...named, ID: Name, Service, AppliesToVirtualIPs: true, Ports: [{ Port: 80, Default: true }] }
+    await put('kubernetes-services', { Put: [record] })
+    await put('multi-cluster-services', { Put: [{ ...named, CreatedAt: 1, Ports: [{ Protocol: 'TCP', Port: 80 }] }] })
+  }
+  const shift = async (weights: Record<string, number>, expected: readonly string[]) => {
+    const Backends = Object.entries(weights).map(([name, Weight]) =>
+      to(`shop_${name}`, { Weight }, { Port: 80, ClusterSet: true }),
+    )
+    await publish({ PutRoutes: [route('shift', ['http'], [{ Backends }], ['shift.test'])] })
+    return eventually(`the requests reach ${expected}`, async () => {
+      const all = await Promise.all(Array.from({ length: 60 }, () => who('/', { host: 'shift.test' })))
+      assert.deepEqual([...new Set(all)].sort(), expected)
+      assert.ok(all.filter((name) => name === expected[0]).length > all.length / 2, 'the first has the larger share')
+    })
+  }
+  await shift({ blue: 4, green: 1 }, ['blue', 'green'])
+  await shift({ blue: 0, green: 1 }, ['green'])
+})
+
 test("an operator's route and a backend's resolver apply, but the controller's own entries do not", async () => {
   const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
   const entry = (Name: string, Meta: object, Services: readonly object[]) => {
