@@ -5,8 +5,8 @@
  */
 import type { KubernetesRoute } from '#codec'
 import { fittingRoutes, MAX_GATEWAY_BYTES, routeSizesIn } from '#mesh'
+import type { RoutePlan } from './planned-route.ts'
 import type { RouteParent } from './route-parents.ts'
-import type { RoutePlan } from './route-plan.ts'
 import { refused } from './route-status.ts'
 
 /** The limit for one namespace's routes on all gateways, so that more Gateways do not give a tenant more memory. */

@@ -1,7 +1,7 @@
 /**
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
-import type { ConfigEntry, GatewayTarget, KubernetesRoute, ServiceParent } from '#codec'
+import type { GatewayTarget, ServiceParent } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { BackendTlsPolicies, type PolicyObjects, type PolicyPlan } from './backend-tls.ts'
 import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
@@ -17,6 +17,7 @@ import {
   type NamespaceLabelLookup,
   type RouteKind,
 } from './objects.ts'
+import type { RoutePlan } from './planned-route.ts'
 import { withinBudgets } from './route-budgets.ts'
 import { routeEntry } from './route-entries.ts'
 import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './route-objects.ts'
@@ -49,27 +50,6 @@ export interface RouteObjects extends BackendObjects, EntryContext, PolicyObject
     | undefined
   /** Whether the mesh has a service of this name; undefined while that is not known. By default it has none. */
   readonly isMeshService?: (name: string) => boolean | undefined
-}
-
-/** One of a route's parentRefs that this controller is responsible for, with the route's conditions for that parent. */
-export interface ParentPlan {
-  readonly parentRef: ParentReference
-  readonly conditions: readonly Condition[]
-  /** The mesh service of the parent, if that is a Gateway or a ListenerSet. */
-  readonly gateway?: string | undefined
-  /** Whether the route's config entry, if it has one, binds to the parent. */
-  readonly isInEntry?: boolean
-}
-
-export interface RoutePlan {
-  readonly kind: RouteKind
-  readonly route: Route
-  readonly parents: readonly ParentPlan[]
-  /** Undefined unless a parent serves the route. */
-  readonly record?: KubernetesRoute | undefined
-  readonly entry?: ConfigEntry | undefined
-  /** Whether the conditions depend on a backend or a parent that the mesh has not been asked about yet. */
-  readonly isPending?: boolean
 }
 
 export interface RoutesPlan {

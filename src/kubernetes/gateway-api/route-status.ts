@@ -6,8 +6,8 @@ import type { KubeObject } from '../api/kube-api.ts'
 import type { PolicyPlan } from './backend-tls.ts'
 import { entryKey } from './entries.ts'
 import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
+import type { ParentPlan, RoutePlan } from './planned-route.ts'
 import type { ParentReference } from './route-objects.ts'
-import type { ParentPlan, RoutePlan } from './route-plan.ts'
 import { CONTROLLER_NAME, type ConditionObservation, withTransitionTimes } from './statuses.ts'
 
 /** The condition types that this controller sets and removes. */

@@ -5,8 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KubernetesService } from '#codec'
 import type { BackendPort, BackendService } from './backends.ts'
+import type { RoutePlan } from './planned-route.ts'
 import type { ParentReference, Route } from './route-objects.ts'
-import { planRoutes, type RoutePlan } from './route-plan.ts'
+import { planRoutes } from './route-plan.ts'
 import { type ServiceParentObjects, serviceAttacher } from './service-parents.ts'
 
 const PORTS: readonly BackendPort[] = [
