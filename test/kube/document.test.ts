@@ -17,6 +17,7 @@ import { Installation } from './installation.ts'
 const pathOf = (name: string): string => fileURLToPath(new URL(`../../${name}`, import.meta.url))
 
 const STATUS_INTERRUPTED = 130
+const CREATE_SHOP = 'for dc in dc1 dc2; do\n  kubectl create namespace shop'
 
 let clusters: Clusters
 let dc1: Installation
@@ -95,7 +96,7 @@ test('two clusters are federated by one command, which resumes after an interrup
 })
 
 test('a pod calls a service of the other cluster by its name, until an intention stops it', async (t) => {
-  clusters.sh(`set -e\n${command('for dc in dc1 dc2; do\n  kubectl create namespace shop')}`)
+  clusters.sh(`set -e\n${command(CREATE_SHOP)}`)
   write('api.yaml', /^kind: Deployment\nmetadata:\n {2}name: api$/m)
   write('frontend.yaml', /^kind: Deployment\nmetadata:\n {2}name: frontend$/m)
   write('intentions.yaml', /^kind: ServiceIntentions$/m)
@@ -152,6 +153,8 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
   await clusters.until('the data is there', dc1.consulAsManager('kv get kept'), (text) => text === 'before\n')
   // This data lists dc2 as invited, so dc2 could not join with the federation secret below.
   clusters.clean(['dc1'])
+  // Cleaning also deleted the quick start's namespace, which later examples use.
+  clusters.sh(`set -e\n${command(CREATE_SHOP).replace('dc1 dc2', 'dc1')}`)
   await install()
   clusters.sh(dc1.consulAsManager('kv put kept before'))
 })
