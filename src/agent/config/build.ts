@@ -147,6 +147,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     backup: buildBackup(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
+    collectsTraffic: reader.bool('traffic.enabled'),
     telemetry: {
       prometheusRetentionMs: reader.durationMs('telemetry.prometheus_retention_time'),
       statsdAddress: reader.text('telemetry.statsd_address'),

@@ -145,6 +145,11 @@ const LOG_KEYS: KeyTable = {
   log_rotate_max_files: used('int', 'Number of rotated log files to retain; 0 retains all, and -1 retains none', {
     default: 0,
   }),
+  traffic: section('Observed traffic between services', {
+    enabled: used('bool', 'Collect traffic figures from the proxies that are connected to this server', {
+      default: true,
+    }),
+  }),
   telemetry: section('Metrics', {
     prometheus_retention_time: used(
       'duration',

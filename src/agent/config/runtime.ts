@@ -310,6 +310,8 @@ export interface RuntimeConfig {
   readonly pidFile: string
   /** Whether a change to a configuration file triggers a reload. */
   readonly autoReload: boolean
+  /** `traffic.enabled`. */
+  readonly collectsTraffic: boolean
   readonly telemetry: TelemetryConfig
 
   readonly limits: LimitsConfig
