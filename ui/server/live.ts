@@ -154,8 +154,8 @@ export function useLiveQueries<T>(paths: readonly string[], { polls = false } = 
 }
 
 /** Watches one resource, or nothing if the path is undefined. */
-export function useLive<T>(path: string | undefined): Live<T> {
-  return useLiveQueries<T>(path === undefined ? [] : [path])[0] ?? {}
+export function useLive<T>(path: string | undefined, { polls = false } = {}): Live<T> {
+  return useLiveQueries<T>(path === undefined ? [] : [path], { polls })[0] ?? {}
 }
 
 let activePolls = 0

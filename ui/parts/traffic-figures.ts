@@ -1,0 +1,104 @@
+/**
+ * Traffic figures as text, and how serious their failures are.
+ */
+import type { TrafficFigures } from '../server/traffic.ts'
+import type { Health } from './health.tsx'
+import type { ListFilter } from './search.tsx'
+import { msText } from './units.tsx'
+
+/** Stands for a figure that does not apply, such as the latency of TCP traffic. */
+export const NO_FIGURE = '–'
+
+/** The choice of the period. Its values are those of the API's `window` parameter. */
+export const TRAFFIC_WINDOW: ListFilter = {
+  name: 'window',
+  label: 'Period',
+  options: { '1m': 'last minute', '5m': 'last 5 minutes', '15m': 'last 15 minutes', '1h': 'last hour' },
+}
+
+/** The shares of failed calls from which traffic is shown as degraded and as failing. */
+const [WARNING_SHARE, CRITICAL_SHARE] = [0.001, 0.05]
+
+const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
+const small = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 })
+
+/** Formats a count or a rate in a few characters: "0.25", "12", "1.23k". */
+export function amountText(amount: number): string {
+  if (amount > 0 && amount < 0.01) return '<0.01'
+  return amount < 100 ? small.format(amount) : compact.format(amount).replace('K', 'k')
+}
+
+/** Formats requests per second: "12 req/s". */
+export function requestRateText(perSecond: number): string {
+  return `${amountText(perSecond)} req/s`
+}
+
+/** Formats a share from 0 to 1. Rounding never hides a failure: only exactly 0 and 1 become "0%" and "100%". */
+export function percentText(share: number | null): string {
+  if (share === null) return NO_FIGURE
+  if (share > 0 && share < 0.001) return '<0.1%'
+  if (share < 1 && share > 0.999) return '>99.9%'
+  return `${Number((share * 100).toFixed(1))}%`
+}
+
+/** Formats a latency percentile, in seconds from one second. */
+export function latencyText(ms: number | null): string {
+  if (ms === null) return NO_FIGURE
+  return ms < 999.5 ? msText(ms) : `${(ms / 1_000).toFixed(1)} s`
+}
+
+/** The share of requests, or else of TCP connection attempts, that failed; null without either. Denials do not count. */
+export function errorShare({ Requests, Errors, Connections, FailedConnections }: TrafficFigures): number | null {
+  if (Requests > 0) return Math.min(1, Errors / Requests)
+  // `Connections` counts attempts with Envoy, so the failed ones must not be added to it.
+  const attempts = Math.max(Connections, FailedConnections)
+  return attempts === 0 ? null : FailedConnections / attempts
+}
+
+/** Rates traffic by its share of errors. */
+export function trafficHealth(figures: TrafficFigures): Health {
+  const share = errorShare(figures) ?? 0
+  if (share >= CRITICAL_SHARE) return 'critical'
+  return share >= WARNING_SHARE ? 'warning' : 'passing'
+}
+
+/** The amount of traffic: "12 req/s", or "3 conn" for TCP. Empty if there were only denied connections. */
+export function volumeText(figures: TrafficFigures): string {
+  if (figures.Requests > 0) return requestRateText(figures.RequestsPerSecond)
+  const connections = Math.max(figures.Connections, figures.OpenConnections, figures.FailedConnections)
+  return connections === 0 ? '' : `${amountText(connections)} conn`
+}
+
+/** The volume, errors and denials in one line: "12 req/s, 2.5% errors, 3 denied". */
+export function figuresText(figures: TrafficFigures): string {
+  const share = errorShare(figures)
+  const parts = [
+    volumeText(figures),
+    share ? `${percentText(share)} errors` : '',
+    figures.Denied > 0 ? `${amountText(figures.Denied)} denied` : '',
+  ]
+  return parts.filter((part) => part !== '').join(', ') || 'idle'
+}
+
+/** Adds up figures of the same period. Percentiles cannot be added, so the sum of several has none. */
+export function sumOfFigures(all: readonly TrafficFigures[]): TrafficFigures {
+  if (all.length === 1 && all[0] !== undefined) return all[0]
+  const sum = (name: keyof TrafficFigures) => all.reduce((total, figures) => total + (figures[name] ?? 0), 0)
+  const [Requests, Errors] = [sum('Requests'), sum('Errors')]
+  const successes = all.reduce((total, figures) => total + figures.Requests * (figures.SuccessRate ?? 0), 0)
+  return {
+    Requests,
+    Errors,
+    Denied: sum('Denied'),
+    Connections: sum('Connections'),
+    FailedConnections: sum('FailedConnections'),
+    OpenConnections: sum('OpenConnections'),
+    BytesSent: sum('BytesSent'),
+    BytesReceived: sum('BytesReceived'),
+    RequestsPerSecond: sum('RequestsPerSecond'),
+    SuccessRate: Requests === 0 ? null : successes / Requests,
+    P50Ms: null,
+    P95Ms: null,
+    P99Ms: null,
+  }
+}

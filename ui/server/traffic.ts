@@ -1,0 +1,94 @@
+/**
+ * Observed service traffic: the types of the two traffic routes (src/codec/shapes/traffic.ts), and hooks that poll them.
+ */
+import { type Live, useLive } from './live.ts'
+import { withQuery } from './request.ts'
+
+/** The figures of an edge, of a service, or of one step in a series. `Requests` is 0 for TCP traffic. */
+export interface TrafficFigures {
+  readonly Requests: number
+  /** Requests that got a 5xx response or no response. */
+  readonly Errors: number
+  /** Requests, or TCP connections, that an intention denied. They are not errors. */
+  readonly Denied: number
+  readonly Connections: number
+  readonly FailedConnections: number
+  readonly OpenConnections: number
+  readonly BytesSent: number
+  readonly BytesReceived: number
+  readonly RequestsPerSecond: number
+  readonly SuccessRate: number | null
+  readonly P50Ms: number | null
+  readonly P95Ms: number | null
+  readonly P99Ms: number | null
+}
+
+/** The calls from one service to another. `Source` is empty for the sum of the callers that the token may not read. */
+export interface TrafficEdge {
+  readonly Source: string
+  readonly SourceDatacenter: string
+  readonly Destination: string
+  readonly DestinationDatacenter: string
+  readonly Figures: TrafficFigures
+}
+
+/** The calls that one service received in one datacenter. */
+export interface ServiceTraffic {
+  readonly Service: string
+  readonly Datacenter: string
+  readonly Figures: TrafficFigures
+}
+
+/** How completely one datacenter's callers are covered. */
+export interface TrafficCoverage {
+  readonly Datacenter: string
+  /** `ok`, `partial`, `unreachable`, `unsupported`, `disabled` or `forbidden`. */
+  readonly Status: string
+  readonly Detail: string
+  readonly SinceMs: number
+  readonly Proxies: number
+  readonly SilentServices: readonly string[] | null
+  readonly IsTruncated: boolean
+}
+
+/** The traffic of the federation in one period. */
+export interface TrafficSummary {
+  readonly StartMs: number
+  readonly EndMs: number
+  readonly Datacenters: readonly TrafficCoverage[] | null
+  readonly Services: readonly ServiceTraffic[] | null
+  readonly Edges: readonly TrafficEdge[] | null
+}
+
+/** One step of a series. */
+export interface TrafficStep {
+  readonly StartMs: number
+  readonly EndMs: number
+  readonly Figures: TrafficFigures
+}
+
+/** The calls that a service received and made, oldest first. */
+export interface TrafficSeries {
+  readonly Datacenters: readonly TrafficCoverage[] | null
+  readonly Inbound: readonly TrafficStep[] | null
+  readonly Outbound: readonly TrafficStep[] | null
+}
+
+/** The parameters of a traffic query. The server that serves the UI asks all datacenters, so there is no `dc`. */
+export type TrafficQuery = {
+  /** A duration from `5s` to `1h`. */
+  readonly window?: string | undefined
+  readonly service?: string | undefined
+  readonly namespace?: string | undefined
+  readonly datacenter?: string | undefined
+}
+
+/** Watches the services and edges that match a query. */
+export function useTraffic(query: TrafficQuery = {}): Live<TrafficSummary> {
+  return useLive(withQuery('/v1/internal/traffic', query), { polls: true })
+}
+
+/** Watches one service's traffic over time. */
+export function useTrafficSeries(query: TrafficQuery & { readonly service: string }): Live<TrafficSeries> {
+  return useLive(withQuery('/v1/internal/traffic/series', query), { polls: true })
+}
