@@ -18,6 +18,7 @@ import {
   ProxiesReply,
   ServiceNode,
   string,
+  TrafficSummary,
 } from '#codec'
 import {
   AgentSelf,
@@ -87,6 +88,9 @@ export const explainedChainOf = (service: string): ApiResource<ExplainedChain> =
 
 /** The proxies connected to a datacenter's servers. Only Hanse servers support it. */
 export const PROXIES: ApiResource<ProxiesReply> = { path: '/v1/internal/proxies', kind: ProxiesReply }
+
+/** The observed traffic of all datacenters. Only Hanse servers support it. */
+export const TRAFFIC: ApiResource<TrafficSummary> = { path: '/v1/internal/traffic', kind: TrafficSummary }
 
 /** The gossip keys of every pool. */
 export const KEYRING: ApiResource<readonly KeyringResponse[]> = {

@@ -84,6 +84,10 @@ export const TrafficCoverage = struct('TrafficCoverage', {
   SilentServices: list(string),
   /** Whether a limit has dropped edges in the period. */
   IsTruncated: bool,
+  /** Whether this is the datacenter of the server that was asked. */
+  IsLocal: bool,
+  /** What the datacenter does with calls that match no intention: `allow` or `deny`. Empty if it did not respond. */
+  DefaultIntentionPolicy: string,
 })
 export type TrafficCoverage = ReturnType<typeof TrafficCoverage.of>
 
