@@ -26,6 +26,7 @@ export const LAYERS = [
   'acl',
   'ca',
   'mesh',
+  'traffic',
   'endpoints',
   'proxy-watch',
   'troubleshoot',

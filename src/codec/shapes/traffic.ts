@@ -4,7 +4,7 @@
  * Service names are qualified (`<namespace>_<service>`), and a sidecar's traffic is that of its service. Times are
  * milliseconds since the epoch.
  */
-import { bool, float, list, pointer, string, struct, uint } from '../schema/schema.ts'
+import { bool, bytes, float, list, pointer, string, struct, uint } from '../schema/schema.ts'
 
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
@@ -32,12 +32,40 @@ export type LatencyPoint = ReturnType<typeof LatencyPoint.of>
 export const TrafficSample = struct('TrafficSample', {
   Peer: string,
   PeerDatacenter: string,
-  /** If true, the peer is the caller and only `Denied` is read: a callee reports nothing else. */
+  /**
+   * If true, the peer is the caller, and the sample has only `Denied` and, in `Requests`, how many of those were HTTP
+   * requests. If false, `Denied` counts calls that the caller's proxy knows to be denied; `Requests` omits them.
+   */
   IsInbound: bool,
   ...counts,
   Latency: list(LatencyPoint),
 })
 export type TrafficSample = ReturnType<typeof TrafficSample.of>
+
+/** What one or more servers know of an edge in one step of a query. Servers exchange and merge these. */
+export const EdgeTally = struct('EdgeTally', {
+  Source: string,
+  SourceDatacenter: string,
+  Destination: string,
+  DestinationDatacenter: string,
+  /** The index of the step; 0 in a summary. */
+  Step: uint,
+  OpenConnections: uint,
+  Requests: uint,
+  Errors: uint,
+  Connections: uint,
+  FailedConnections: uint,
+  BytesSent: uint,
+  BytesReceived: uint,
+  /** Calls that the caller's proxy knows to be denied. They are not among `Requests`. */
+  DeniedAtCaller: uint,
+  DeniedAtCallee: uint,
+  /** How many of `DeniedAtCallee` were HTTP requests. */
+  DeniedRequests: uint,
+  /** A packed latency sketch. */
+  Latency: bytes,
+})
+export type EdgeTally = ReturnType<typeof EdgeTally.of>
 
 /** The figures of an edge, of a service, or of one step in a series. */
 export const TrafficFigures = struct('TrafficFigures', {

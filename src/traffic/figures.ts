@@ -1,0 +1,110 @@
+/**
+ * Merges the tallies of servers and datacenters, and turns them into the figures that users see.
+ */
+import type { EdgeTally, TrafficFigures } from '#codec'
+import { Packer } from './packing.ts'
+import { isValidEnd } from './samples.ts'
+import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
+import { CALLEE_COUNTS, CALLER_COUNTS, COUNTS } from './tally.ts'
+
+const MS_PER_S = 1000
+const sketch = new LatencySketch()
+
+/** A sum that the wire format can still carry, whatever another datacenter has claimed. */
+const plus = (left: number, right: number): number => Math.min(left + right, Number.MAX_SAFE_INTEGER)
+
+/** Returns one tally for each edge and step. The counts and percentiles do not depend on the order of the input. */
+export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
+  const groups = Map.groupBy(
+    tallies,
+    (each) =>
+      `${each.Step}\0${each.Source}\0${each.SourceDatacenter}\0${each.Destination}\0${each.DestinationDatacenter}`,
+  )
+  const packer = new Packer()
+  return [...groups.values()].map((group) => {
+    const [first, ...others] = group as [EdgeTally, ...EdgeTally[]]
+    if (others.length === 0) return first
+    const sum = { ...first }
+    for (const other of others) for (const name of COUNTS) sum[name] = plus(sum[name], other[name])
+    sketch.clear()
+    for (const { Latency } of group) sketch.merge(Latency)
+    packer.length = 0
+    sketch.pack(packer)
+    return { ...sum, Latency: Buffer.from(packer.bytes.subarray(0, packer.length)) }
+  })
+}
+
+/**
+ * Keeps only what a datacenter can know: the calls of its own services, and the denials by its own services. Malformed
+ * tallies are dropped.
+ *
+ * @param datacenter - the datacenter that was asked, not a name from its response
+ * @param steps - the number of steps that it was asked for
+ */
+export function talliesOfDatacenter(tallies: readonly EdgeTally[], datacenter: string, steps: number): EdgeTally[] {
+  return tallies.flatMap((tally) => {
+    const isCaller = tally.SourceDatacenter === datacenter
+    const isCallee = tally.DestinationDatacenter === datacenter
+    const isValid =
+      isValidEnd(tally.Source, tally.SourceDatacenter) &&
+      isValidEnd(tally.Destination, tally.DestinationDatacenter) &&
+      Number.isInteger(tally.Step) &&
+      tally.Step >= 0 &&
+      tally.Step < steps &&
+      (tally.Latency?.length ?? 0) <= MAX_SKETCH_BYTES &&
+      COUNTS.every((name) => Number.isSafeInteger(tally[name]) && tally[name] >= 0)
+    if (!isValid || !(isCaller || (isCallee && tally.DeniedAtCallee > 0))) return []
+    if (isCaller && isCallee) return [tally]
+    const own = { ...tally, Latency: isCaller ? tally.Latency : null }
+    for (const name of isCaller ? CALLEE_COUNTS : CALLER_COUNTS) own[name] = 0
+    return [own]
+  })
+}
+
+/**
+ * Returns the figures of one edge, or of the sum of several, over one step.
+ *
+ * @param edges - from `mergeTallies`, because the caller's and the callee's view of a denial must meet in one tally
+ */
+export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): TrafficFigures {
+  const sum = {
+    Requests: 0,
+    Errors: 0,
+    Denied: 0,
+    Connections: 0,
+    FailedConnections: 0,
+    OpenConnections: 0,
+    BytesSent: 0,
+    BytesReceived: 0,
+  }
+  let successes = 0
+  sketch.clear()
+  for (const edge of edges) {
+    const isHttp = edge.Requests > 0 || edge.DeniedRequests > 0
+    // The caller has counted a request that the callee denied, unless its report is late or missing. It has counted it
+    // as an error too if the callee closed the connection instead of responding with 403.
+    const denied = isHttp ? edge.DeniedAtCallee : 0
+    const sent = Math.max(edge.Requests, denied)
+    const errors = Math.min(edge.Errors, sent - denied)
+    successes += sent - denied - errors
+    // Both ends may report a connection that the callee refused during the TLS handshake.
+    const deniedInAll = Math.max(edge.DeniedAtCallee, edge.DeniedAtCaller)
+    sum.Requests = plus(sum.Requests, isHttp ? sent - denied + deniedInAll : 0)
+    sum.Errors = plus(sum.Errors, errors)
+    sum.Denied = plus(sum.Denied, deniedInAll)
+    sum.Connections = plus(sum.Connections, edge.Connections)
+    sum.FailedConnections = plus(sum.FailedConnections, edge.FailedConnections)
+    sum.OpenConnections = plus(sum.OpenConnections, edge.OpenConnections)
+    sum.BytesSent = plus(sum.BytesSent, edge.BytesSent)
+    sum.BytesReceived = plus(sum.BytesReceived, edge.BytesReceived)
+    sketch.merge(edge.Latency)
+  }
+  return {
+    ...sum,
+    RequestsPerSecond: durationMs > 0 ? (sum.Requests * MS_PER_S) / durationMs : 0,
+    SuccessRate: sum.Requests > 0 ? Math.min(1, successes / sum.Requests) : null,
+    P50Ms: sketch.quantile(0.5),
+    P95Ms: sketch.quantile(0.95),
+    P99Ms: sketch.quantile(0.99),
+  }
+}

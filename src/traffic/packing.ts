@@ -1,0 +1,57 @@
+/**
+ * Variable-length unsigned integers in byte arrays, seven bits to a byte, for values up to 2^53.
+ */
+
+const MAX_VARINT_BYTES = 8
+
+/** Appends integers and bytes to a growing array. */
+export class Packer {
+  bytes = new Uint8Array(256)
+  length = 0
+
+  #reserve(count: number): void {
+    if (this.length + count <= this.bytes.length) return
+    const larger = new Uint8Array(Math.max(this.bytes.length * 2, this.length + count))
+    larger.set(this.bytes)
+    this.bytes = larger
+  }
+
+  /** Values above 2^53 saturate. */
+  uint(value: number): void {
+    this.#reserve(MAX_VARINT_BYTES)
+    let rest = Math.min(value, Number.MAX_SAFE_INTEGER)
+    for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest % 128) + 128
+    this.bytes[this.length++] = rest
+  }
+
+  /** Appends what `other` has packed. */
+  append(other: Packer): void {
+    this.#reserve(other.length)
+    for (let at = 0; at < other.length; at++) this.bytes[this.length++] = other.bytes[at] ?? 0
+  }
+
+  /** Returns a copy without spare room. */
+  copy(): Uint8Array {
+    return this.bytes.slice(0, this.length)
+  }
+}
+
+/** Reads integers. Input may come from another datacenter: whatever the bytes are, every result is finite. */
+export class Unpacker {
+  readonly bytes: Uint8Array
+  at = 0
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+
+  uint(): number {
+    let value = 0
+    for (let scale = 1, count = 0; count < MAX_VARINT_BYTES; scale *= 128, count++) {
+      const byte = this.bytes[this.at++] ?? 0
+      value += (byte & 127) * scale
+      if (byte < 128) break
+    }
+    return value
+  }
+}

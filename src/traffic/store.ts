@@ -1,0 +1,310 @@
+/**
+ * What a server's own proxies have reported in the last hour, in memory.
+ *
+ * The store has no timers: every call first catches up with the time.
+ */
+import type { EdgeTally, TrafficSample } from '#codec'
+import { History } from './history.ts'
+import { Packer } from './packing.ts'
+import { type Account, Quota, type QuotaLimits } from './quota.ts'
+import { fillTally, hasValidNumbers, isValidEnd, MAX_REPORT_SAMPLES } from './samples.ts'
+import { AT, COUNTS, type Counts, Tally } from './tally.ts'
+import { REPORT_INTERVAL_MS } from './windows.ts'
+
+/** An authenticated proxy. Neither name may come from its report. */
+export interface TrafficReporter {
+  /** The qualified name of the service that the proxy speaks for: a sidecar's destination service, or the gateway. */
+  readonly service: string
+  /** Identifies the proxy's instance in the datacenter: `proxyKey(node, proxy service ID)`. */
+  readonly proxy: string
+}
+
+/** Returns the `proxy` of a `TrafficReporter`. Node names ignore case. */
+export const proxyKey = (node: string, serviceId: string): string => `${node.toLowerCase()}/${serviceId}`
+
+/** Where collectors deliver samples. Invalid samples and those beyond a limit are dropped and counted, never thrown. */
+export interface TrafficSink {
+  /**
+   * Records a proxy's periodic report, which may be empty. The proxy counts as reporting for the next three intervals,
+   * and the report replaces its `OpenConnections` to all peers. An empty `PeerDatacenter` means this datacenter.
+   */
+  report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void
+  /** Records denials that arrive outside the periodic reports, at any rate. `OpenConnections` is ignored. */
+  reportDenials(service: string, samples: readonly TrafficSample[]): void
+}
+
+/** The two ends of an edge. */
+export type EdgeEnds = Pick<EdgeTally, 'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'>
+
+/** The limits of a `TrafficStore`. */
+export interface TrafficLimits {
+  readonly edges: QuotaLimits
+  /** The size of the packed history. */
+  readonly bytes: QuotaLimits
+  readonly proxies: QuotaLimits
+}
+
+const MIB = 1 << 20
+
+/** The default limits of a `TrafficStore`. */
+export const TRAFFIC_LIMITS: TrafficLimits = {
+  edges: { perService: 2000, total: 100_000 },
+  bytes: { perService: 16 * MIB, total: 256 * MIB },
+  proxies: { perService: 20_000, total: 100_000 },
+}
+
+/** The arguments of a `TrafficStore`. */
+export interface TrafficStoreOptions {
+  readonly datacenter: string
+  readonly wallMs: () => number
+  /** Called for each dropped sample, for a metric. */
+  readonly onDropped?: (reason: 'invalid' | 'limit') => void
+  readonly limits?: TrafficLimits
+}
+
+/** How long a proxy counts as reporting after its last report. */
+const PROXY_TIMEOUT_MS = 3 * REPORT_INTERVAL_MS
+const GOLDEN_RATIO = 0.6180339887498949
+
+interface Service {
+  readonly name: string
+  readonly edges: Map<string, Edge>
+  readonly accounts: Readonly<Record<keyof TrafficLimits, Account>>
+}
+
+/** One service's view of an edge. If both ends report, the edge exists twice, and each end pays for its own. */
+interface Edge extends EdgeEnds {
+  readonly id: number
+  readonly key: string
+  readonly service: Service
+  bytes: number
+  /** The sum of the open connections in the latest report of each proxy. */
+  open: number
+  offset: number
+}
+
+interface Proxy {
+  readonly service: Service
+  reportedMs: number
+  openEdges: Edge[]
+  openCounts: number[]
+}
+
+/** A substring keeps its whole parent string alive, which may be a large report. */
+const detached = (text: string): string => Buffer.from(text).toString()
+
+/** Keeps the traffic that this server's proxies report. */
+export class TrafficStore implements TrafficSink {
+  readonly #options: TrafficStoreOptions
+  readonly #quotas: Readonly<Record<keyof TrafficLimits, Quota>>
+  readonly #services = new Map<string, Service>()
+  /** In the order of their IDs. */
+  readonly #edges = new Set<Edge>()
+  /** By proxy key and service: a shared sidecar reports for several services. */
+  readonly #proxies = new Map<string, Proxy>()
+  readonly #tally = new Tally()
+  readonly #history = new History<Edge>({
+    all: () => this.#edges,
+    resized: (edge, bytes) => this.#resized(edge, bytes),
+  })
+  #lastId = 0
+  #truncatedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: TrafficStoreOptions) {
+    const { edges, bytes, proxies } = options.limits ?? TRAFFIC_LIMITS
+    this.#options = options
+    this.#quotas = { edges: new Quota(edges), bytes: new Quota(bytes), proxies: new Quota(proxies) }
+  }
+
+  report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void {
+    const nowMs = this.expire()
+    const service = this.#service(reporter.service)
+    const key = `${reporter.proxy}\0${reporter.service}`
+    let proxy = this.#proxies.get(key)
+    if (proxy === undefined && this.#quotas.proxies.allows(service.accounts.proxies, 1)) {
+      proxy = { service, reportedMs: nowMs, openEdges: [], openCounts: [] }
+      this.#quotas.proxies.charge(service.accounts.proxies, 1)
+      this.#proxies.set(detached(key), proxy)
+    }
+    if (proxy === undefined) this.#overLimit()
+    else {
+      proxy.reportedMs = nowMs
+      const closed = this.#closeConnections(proxy)
+      this.#addAll(service, samples, proxy)
+      for (const edge of proxy.openEdges) closed.delete(edge)
+      this.#recordOpen(closed)
+    }
+    this.#forgetIfUnused(service)
+  }
+
+  reportDenials(name: string, samples: readonly TrafficSample[]): void {
+    this.expire()
+    const service = this.#service(name)
+    this.#addAll(service, samples)
+    this.#forgetIfUnused(service)
+  }
+
+  /**
+   * Returns this server's part of a query. `mergeTallies` combines it with the parts of other servers, and also the two
+   * tallies of an edge of which both ends report here.
+   *
+   * @param bounds - from `windowBounds` or `seriesBounds`
+   * @param limit - the most tallies to return; `isTruncated` tells if there are more, or if the store dropped samples
+   */
+  read(
+    bounds: readonly number[],
+    selects: (edge: EdgeEnds) => boolean = () => true,
+    limit = Number.POSITIVE_INFINITY,
+  ): { tallies: EdgeTally[]; isTruncated: boolean } {
+    this.expire()
+    const tallies: EdgeTally[] = []
+    const packer = new Packer()
+    for (const [edge, Step, tally] of this.#history.read(bounds, [...this.#edges].filter(selects))) {
+      if (tallies.length >= limit) return { tallies, isTruncated: true }
+      const { Source, SourceDatacenter, Destination, DestinationDatacenter } = edge
+      packer.length = 0
+      tally.latency.pack(packer)
+      const Latency = packer.length === 0 ? null : Buffer.from(packer.bytes.subarray(0, packer.length))
+      const counts = {} as Counts
+      for (const name of COUNTS) counts[name] = Math.min(tally.counts[AT[name]] ?? 0, Number.MAX_SAFE_INTEGER)
+      tallies.push({ Source, SourceDatacenter, Destination, DestinationDatacenter, Step, ...counts, Latency })
+    }
+    return { tallies, isTruncated: this.#truncatedMs >= (bounds[0] ?? 0) }
+  }
+
+  /** Returns the proxies that report to this server now. A shared sidecar is listed once for each of its services. */
+  reporters(): TrafficReporter[] {
+    this.expire()
+    return [...this.#proxies].map(([key, { service }]) => ({
+      service: service.name,
+      proxy: key.slice(0, -service.name.length - 1),
+    }))
+  }
+
+  /** What the store holds, for metrics. If all are 0, it needs no further calls of `expire`. */
+  get usage(): Record<keyof TrafficLimits, number> {
+    const { edges, bytes, proxies } = this.#quotas
+    return { edges: edges.used, bytes: bytes.used, proxies: proxies.used }
+  }
+
+  /** Frees what is too old, and returns the time. Call it now and then, in case that nothing reports or reads. */
+  expire(): number {
+    const nowMs = this.#options.wallMs()
+    if (!this.#history.advance(nowMs)) return nowMs
+    for (const [key, proxy] of this.#proxies) {
+      if (Math.abs(nowMs - proxy.reportedMs) <= PROXY_TIMEOUT_MS) continue
+      this.#proxies.delete(key)
+      this.#recordOpen(this.#closeConnections(proxy))
+      this.#quotas.proxies.charge(proxy.service.accounts.proxies, -1)
+      this.#forgetIfUnused(proxy.service)
+    }
+    return nowMs
+  }
+
+  #service(name: string): Service {
+    let service = this.#services.get(name)
+    if (service === undefined) {
+      const accounts = { edges: Quota.account(name), bytes: Quota.account(name), proxies: Quota.account(name) }
+      service = { name, edges: new Map(), accounts }
+      this.#services.set(name, service)
+    }
+    return service
+  }
+
+  #forgetIfUnused(service: Service): void {
+    if (service.edges.size === 0 && service.accounts.proxies.used === 0) this.#services.delete(service.name)
+  }
+
+  #addAll(service: Service, samples: readonly TrafficSample[], proxy?: Proxy): void {
+    if (samples.length > MAX_REPORT_SAMPLES) this.#overLimit()
+    for (const sample of samples.slice(0, MAX_REPORT_SAMPLES)) {
+      if (hasValidNumbers(sample)) this.#add(service, sample, proxy)
+      else this.#options.onDropped?.('invalid')
+    }
+  }
+
+  #add(service: Service, sample: TrafficSample, proxy?: Proxy): void {
+    const tally = this.#tally
+    const datacenter = sample.PeerDatacenter || this.#options.datacenter
+    const key = `${sample.IsInbound ? '<' : '>'}${datacenter}\0${sample.Peer}`
+    let edge = service.edges.get(key)
+    fillTally(tally, sample, edge?.offset ?? 0.5)
+    if (proxy === undefined) tally.counts[AT.OpenConnections] = 0
+    if (tally.isEmpty) return
+    if (edge === undefined && !isValidEnd(sample.Peer, datacenter)) {
+      this.#options.onDropped?.('invalid')
+      return
+    }
+    const { bytes, edges } = this.#quotas
+    if (!bytes.allows(service.accounts.bytes, 1) || (edge === undefined && !edges.allows(service.accounts.edges, 1))) {
+      this.#overLimit()
+      return
+    }
+    edge ??= this.#newEdge(service, detached(key))
+    edge.offset = (edge.offset + GOLDEN_RATIO) % 1
+    const open = tally.counts[AT.OpenConnections] ?? 0
+    if (open > 0) {
+      proxy?.openEdges.push(edge)
+      proxy?.openCounts.push(open)
+      edge.open += open
+    }
+    tally.counts[AT.OpenConnections] = edge.open
+    this.#history.add(edge, tally)
+  }
+
+  #newEdge(service: Service, key: string): Edge {
+    const [datacenter = '', peer = ''] = key.slice(1).split('\0')
+    const isInbound = key.startsWith('<')
+    const edge = {
+      Source: isInbound ? peer : service.name,
+      SourceDatacenter: isInbound ? datacenter : this.#options.datacenter,
+      Destination: isInbound ? service.name : peer,
+      DestinationDatacenter: isInbound ? this.#options.datacenter : datacenter,
+      id: ++this.#lastId,
+      key,
+      service,
+      bytes: 0,
+      open: 0,
+      offset: 0.5,
+    }
+    service.edges.set(key, edge)
+    this.#edges.add(edge)
+    this.#quotas.edges.charge(service.accounts.edges, 1)
+    return edge
+  }
+
+  /** Takes a proxy's connections out of its edges' sums, and returns those edges. */
+  #closeConnections(proxy: Proxy): Set<Edge> {
+    const { openEdges, openCounts } = proxy
+    for (const [at, edge] of openEdges.entries()) edge.open = Math.max(0, edge.open - (openCounts[at] ?? 0))
+    proxy.openEdges = []
+    proxy.openCounts = []
+    return new Set(openEdges)
+  }
+
+  /** Records the open connections of edges whose sum has changed without a sample. */
+  #recordOpen(edges: Iterable<Edge>): void {
+    for (const edge of edges) {
+      if (!this.#edges.has(edge)) continue
+      this.#tally.clear()
+      this.#tally.counts[AT.OpenConnections] = edge.open
+      this.#history.add(edge, this.#tally)
+    }
+  }
+
+  #resized(edge: Edge, bytes: number): void {
+    const { service } = edge
+    edge.bytes += bytes
+    this.#quotas.bytes.charge(service.accounts.bytes, bytes)
+    if (edge.bytes > 0) return
+    service.edges.delete(edge.key)
+    this.#edges.delete(edge)
+    this.#quotas.edges.charge(service.accounts.edges, -1)
+    this.#forgetIfUnused(service)
+  }
+
+  #overLimit(): void {
+    this.#truncatedMs = this.#options.wallMs()
+    this.#options.onDropped?.('limit')
+  }
+}

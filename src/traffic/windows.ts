@@ -1,0 +1,57 @@
+/**
+ * The resolution of stored traffic by age, and the periods that a query can therefore read exactly.
+ *
+ * A report counts in the second in which it arrives. A period of a multiple of five seconds thus has the same number of
+ * reports from every proxy, and the newest report is readable within a second.
+ */
+
+const SECOND_MS = 1000
+const MINUTE_MS = 60_000
+
+/** The interval at which proxies report. */
+export const REPORT_INTERVAL_MS = 5 * SECOND_MS
+/** The longest window of a query. */
+export const MAX_WINDOW_MS = 60 * MINUTE_MS
+
+const COARSEST = { slotMs: 2 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
+
+/** Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the one before. */
+export const TIERS = [
+  { slotMs: SECOND_MS, ageMs: MINUTE_MS + 2 * SECOND_MS },
+  { slotMs: 15 * SECOND_MS, ageMs: 5 * MINUTE_MS + 2 * SECOND_MS },
+  { slotMs: MINUTE_MS, ageMs: 15 * MINUTE_MS + 2 * SECOND_MS },
+  COARSEST,
+] as const
+
+/** How much longer a server keeps each resolution, because queries take time to arrive and clocks differ. */
+export const TIER_MARGIN_MS = 8 * SECOND_MS
+
+/** The most steps that `seriesBounds` returns. */
+export const MAX_STEPS = 32
+
+/** Rounds a time down to the start of its slot. */
+export const slotStart = (ms: number, slotMs: number): number => Math.floor(ms / slotMs) * slotMs
+
+const slotMsAt = (ms: number, nowMs: number): number =>
+  (TIERS.find(({ ageMs }) => nowMs - ms <= ageMs) ?? COARSEST).slotMs
+
+/**
+ * Returns the start and the end of the period that answers a query: the requested one, moved to the boundaries of
+ * stored slots. It is never empty. The asked server computes it once, and every server reads that same period.
+ */
+export function windowBounds(nowMs: number, windowMs: number, endMs = nowMs): [startMs: number, endMs: number] {
+  const latest = Math.min(endMs, nowMs)
+  const end = slotStart(latest, slotMsAt(latest, nowMs))
+  const start = end - Math.min(Math.max(windowMs, REPORT_INTERVAL_MS), MAX_WINDOW_MS)
+  return [slotStart(start, slotMsAt(start, nowMs)), end]
+}
+
+/** Returns the boundaries of consecutive steps for a chart. Only the last step may be shorter than the others. */
+export function seriesBounds(nowMs: number, windowMs: number, endMs = nowMs): number[] {
+  const [start, end] = windowBounds(nowMs, windowMs, endMs)
+  const stepMs = Math.max(REPORT_INTERVAL_MS, slotMsAt(start, nowMs))
+  const last = start + slotStart(end - start, REPORT_INTERVAL_MS)
+  const bounds = []
+  for (let at = start; at < last; at += stepMs) bounds.push(at)
+  return [...bounds, last]
+}
