@@ -15,6 +15,7 @@ import type {
   RaftStats,
 } from '#codec'
 import type { KeyOperations } from '#gossip'
+import type { TrafficStore } from '#traffic'
 
 /** The target datacenter and protocol of a stream. */
 export interface StreamRequest {
@@ -220,6 +221,8 @@ export interface Ports {
   readonly events?: EventPort
   /** Lists the proxies connected to this server. If unset, there are none. */
   readonly proxies?: () => readonly ConnectedProxy[]
+  /** The traffic that this server's proxies have reported. Unset if collection is disabled. */
+  readonly traffic?: TrafficStore | undefined
   /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
   leaderAddress(): string
   /** Returns the "ip:port" of every server in the datacenter. */

@@ -7,6 +7,7 @@ import { Endpoints, type Freshness, kvs } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
+import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { EVENT_PREFIX } from '../user-events.ts'
@@ -26,6 +27,7 @@ export interface EndpointsComponents {
   readonly servers: DatacenterServers
   readonly freshness: Freshness
   readonly proxies: ProxyInventory
+  readonly traffic: TrafficStore | undefined
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
 }
@@ -58,6 +60,7 @@ export function makeEndpoints(
       servers,
       freshness,
       proxies: () => proxies.list(),
+      traffic: parts.traffic,
       callerDatacenters(datacenters, feature) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {

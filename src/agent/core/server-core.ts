@@ -9,6 +9,7 @@ import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
 import type { State } from '#state'
 import { type Engine, NO_MEMBERS } from '#store'
+import type { TrafficStore } from '#traffic'
 import { AgentTokens } from '../agent-tokens.ts'
 import { CertificateMonitor } from '../certificates.ts'
 import type { ComponentStack } from '../component-stack.ts'
@@ -27,6 +28,7 @@ import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
 import { type CoreNetwork, startNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 import { ProxyInventory } from './proxy-inventory.ts'
+import { startTrafficStore } from './traffic.ts'
 
 export interface ServerCore {
   readonly engine: Engine
@@ -44,6 +46,8 @@ export interface ServerCore {
   readonly leadership: Leadership
   readonly servers: DatacenterServers
   readonly proxies: ProxyInventory
+  /** Undefined if traffic collection is disabled. */
+  readonly traffic: TrafficStore | undefined
   readonly certificates: CertificateMonitor
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
@@ -128,8 +132,9 @@ export async function startServerCore(
   started.add(servers, (watch) => watch.stop())
   const ca = config.connect.enabled ? createMeshCa(options, dependencies, { state, tokens, federation }) : undefined
   const proxies = new ProxyInventory()
+  const traffic = startTrafficStore(options, dependencies, started)
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
-  const endpoints = makeEndpoints(options, dependencies, parts)
+  const endpoints = makeEndpoints(options, dependencies, { ...parts, traffic })
   federation.connect(endpoints)
   const backups = createBackups(options, dependencies, { state, endpoints, leadership })
 
@@ -160,6 +165,7 @@ export async function startServerCore(
   const open = () => network.open({ endpoints, state, invitations })
   return {
     ...parts,
+    traffic,
     primary,
     certificates,
     engine,
