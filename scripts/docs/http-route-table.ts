@@ -367,6 +367,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'hash',
     ],
     'DELETE /v1/internal/proxy-snapshot/:id': ['Reports that a built-in sidecar is stopping.', 'service:write'],
+    'PUT /v1/internal/proxy-traffic/:id': ["Receives a built-in sidecar's traffic report.", 'service:write'],
     'GET /v1/internal/service-dump': [
       'Lists the instances of one `?kind=`, such as `connect-proxy`.',
       CATALOG_READ,

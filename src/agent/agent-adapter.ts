@@ -9,6 +9,7 @@ import { DCSpecificRequest, type GatewayTrafficRequest, type ProxiesReply, type 
 import { type CallOptions, proxies } from '#endpoints'
 import { type GossipPool, gossipError } from '#gossip'
 import type { ProxyConfigWatcher } from '#proxy-watch'
+import { proxyKey } from '#traffic'
 import { agentError } from './agent-errors.ts'
 import { agentMember, agentSelf, agentVersion, hostInfo } from './agent-info.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -150,6 +151,14 @@ export class AgentAdapter implements AgentPort {
 
   reportProxyStopping(id: string, token: string): Promise<void> {
     return this.#dependencies.proxies.markStopping(id, token)
+  }
+
+  async trafficRecorder(id: string, token: string): ReturnType<AgentPort['trafficRecorder']> {
+    const { proxies, core } = this.#dependencies
+    const { node, service } = await proxies.localSidecar(id, token)
+    const { traffic } = core
+    const reporter = { service: service.Proxy.DestinationServiceName, proxy: proxyKey(node.Node, service.ID) }
+    return traffic && ((samples) => traffic.report(reporter, samples))
   }
 
   monitor(listener: LogListener): () => void {

@@ -16,6 +16,7 @@ import type {
   NodeService,
   ProxiesReply,
   ProxiesRequest,
+  TrafficSample,
   UserEvent,
 } from '#codec'
 import type { CallOptions, Registration } from '#endpoints'
@@ -175,6 +176,11 @@ export interface AgentPort {
    * Reports that a local sidecar is stopping. The sidecar counts as critical until its proxy config is requested again.
    */
   reportProxyStopping(proxyId: string, token: string): Promise<void>
+  /**
+   * Returns a function that records a local sidecar's traffic report; undefined if traffic collection is disabled.
+   * Rejects tokens that may not fetch the sidecar's config.
+   */
+  trafficRecorder(proxyId: string, token: string): Promise<((samples: readonly TrafficSample[]) => void) | undefined>
 
   /**
    * The user events that this agent received and whose node, service and tag filters match this agent, oldest first.

@@ -209,6 +209,19 @@ export class ProxyConfigWatcher {
     await this.#dependencies.presence.markStopping(id)
   }
 
+  /**
+   * Returns the registration of a sidecar on this server's node, to a client that may act as that sidecar.
+   *
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token lacks `service:write` on the sidecar's
+   *   service
+   */
+  async localSidecar(id: string, token: string): Promise<ServiceInstance> {
+    const { node, service } = this.#find({ id }).value
+    if (service.Kind !== 'connect-proxy') throw meshError('UNKNOWN_PROXY', { id, node: node.Node })
+    await this.#authorize(service, token)
+    return { node, service }
+  }
+
   /** Stops all watches. */
   close(): void {
     this.#subscribers.close()

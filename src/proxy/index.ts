@@ -9,5 +9,11 @@ export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'
 export { CONFIG_GRACE_PERIODS_MS, type ConfigGracePeriods } from './sidecar/config-expiry.ts'
 export { Sidecar } from './sidecar/sidecar.ts'
-export { fetchSidecarConfig, notifyAgentOfShutdown, watchSidecarConfig } from './sidecar/sidecar-feed.ts'
+export {
+  type ConfigConsumer,
+  fetchSidecarConfig,
+  notifyAgentOfShutdown,
+  watchSidecarConfig,
+} from './sidecar/sidecar-feed.ts'
+export { reportSidecarTraffic } from './sidecar/traffic-report.ts'
 export { unsupportedSettings } from './sidecar/unsupported.ts'

@@ -8,11 +8,15 @@ import { proxyError } from './errors.ts'
 /** The response body that servers send for an unknown path. */
 const UNKNOWN_ENDPOINT = /not a recognized HTTP API endpoint|^404 page not found/
 
+/** Whether a response says that the server does not have the requested path. */
+export const isUnknownEndpoint = (status: unknown, body: string): boolean =>
+  status === 404 && UNKNOWN_ENDPOINT.test(body)
+
 /** @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint */
 export function throwIfUnsupportedServer(error: unknown): void {
   // Rethrow the error if an earlier call of this function has already converted it.
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error
   if (!clientError.is(error, 'API_STATUS')) return
   const { statusCode, body } = error.facts
-  if (statusCode === 404 && UNKNOWN_ENDPOINT.test(String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
+  if (isUnknownEndpoint(statusCode, String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
 }

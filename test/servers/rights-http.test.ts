@@ -175,6 +175,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /PRIVATE KEY/,
   },
 
+  'PUT /v1/internal/proxy-traffic/': {
+    needs: [service('write')],
+    path: 'payroll-2-sidecar-proxy',
+    body: { Samples: [] },
+    shows: /^$/,
+  },
   'DELETE /v1/internal/proxy-snapshot/': {
     needs: [service('write')],
     path: 'payroll-2-sidecar-proxy',

@@ -21,6 +21,7 @@ import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
 import { type AclCheck, requestPermissions, withAclCheckAroundWait } from './agent-acl.ts'
+import { proxyTrafficRoute } from './proxy-traffic.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {
@@ -38,6 +39,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
       pattern: '/v1/internal/proxy-snapshot/',
       methods: { GET: proxyConfigHandler(context, agent), DELETE: proxyStoppingHandler(agent) },
     },
+    proxyTrafficRoute(agent),
     { pattern: '/v1/internal/service-dump', methods: { GET: dumpHandler(context) } },
   ]
 }

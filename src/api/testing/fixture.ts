@@ -206,6 +206,7 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
     },
     leaf: () => Promise.reject(new Error('no leafs here')),
     proxyConfig: () => Promise.reject(new Error('no proxies here')),
+    trafficRecorder: () => Promise.reject(new Error('no proxies here')),
     reportProxyStopping: () => Promise.reject(new Error('no proxies here')),
     events: { list: () => [], onEvent: () => () => {} },
     monitor: () => () => {},

@@ -3,9 +3,11 @@ import { type Logger, Metrics, messageOf, sleep, systemClock, systemRandom } fro
 import type { HttpClient } from '#client'
 import {
   CONFIG_GRACE_PERIODS_MS,
+  type ConfigConsumer,
   type ConfigGracePeriods,
   fetchSidecarConfig,
   notifyAgentOfShutdown,
+  reportSidecarTraffic,
   Sidecar,
   unsupportedSettings,
   watchSidecarConfig,
@@ -49,15 +51,27 @@ export async function runSidecar(context: CommandContext): Promise<number> {
   const dependencies = { client, clock: systemClock, log }
   const sidecar = new Sidecar({ clock: systemClock, random: systemRandom, log, metrics: new Metrics() })
   const service = flags.string('sidecar-for')
+  const stopped = new AbortController()
+  let reporting: Promise<void> | undefined
   try {
     const proxyId = flags.string('proxy-id') ?? (await findSidecar(client, service ?? '', log, signal))
     if (flags.bool('check')) return await check(proxyId, client, context)
-    await watchSidecarConfig(proxyId, sidecar, { ...dependencies, random: systemRandom, graceMs, signal })
+    const consumer: ConfigConsumer = {
+      apply: (proxyConfig) => {
+        // The first config shows that the sidecar is registered and its token is accepted.
+        reporting ??= reportSidecarTraffic(proxyId, sidecar.traffic, { ...dependencies, signal: stopped.signal })
+        return sidecar.apply(proxyConfig)
+      },
+      close: () => sidecar.close(),
+    }
+    await watchSidecarConfig(proxyId, consumer, { ...dependencies, random: systemRandom, graceMs, signal })
     log.info('stopping')
     await notifyAgentOfShutdown(proxyId, dependencies)
     await drainGracefully(drainMs, (leftMs) => sidecar.drain(leftMs))
   } finally {
     sidecar.close()
+    stopped.abort()
+    await reporting
     client.close()
   }
   return 0

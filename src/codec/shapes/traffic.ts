@@ -67,6 +67,10 @@ export const EdgeTally = struct('EdgeTally', {
 })
 export type EdgeTally = ReturnType<typeof EdgeTally.of>
 
+/** The body of `PUT /v1/internal/proxy-traffic/:id`, with which a built-in sidecar reports. */
+export const TrafficReport = struct('TrafficReport', { Samples: list(TrafficSample) })
+export type TrafficReport = ReturnType<typeof TrafficReport.of>
+
 /** The figures of an edge, of a service, or of one step in a series. */
 export const TrafficFigures = struct('TrafficFigures', {
   ...counts,

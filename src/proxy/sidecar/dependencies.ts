@@ -2,6 +2,7 @@
  * Dependencies shared by the components of the built-in sidecar.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
+import type { TrafficMeter } from './traffic-meter.ts'
 
 /** The process-level dependencies of a sidecar. */
 export interface SidecarDependencies {
@@ -18,4 +19,5 @@ export interface ProxyDependencies extends SidecarDependencies {
    * trigger it.
    */
   readonly refused: (why: string, detail: string) => void
+  readonly traffic: TrafficMeter
 }

@@ -5,6 +5,7 @@ import { Agent } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RequestRoute } from '#mesh'
+import type { RequestTimer } from './traffic-meter.ts'
 
 /** Maximum number of pipelined requests on one connection. A client that exceeds this limit is disconnected. */
 export const MAX_PIPELINED = 32
@@ -20,6 +21,8 @@ export interface Destination extends Omit<RequestRoute, 'cluster'> {
   readonly dial: (signal: AbortSignal) => Promise<Socket>
   /** Whether the endpoint of a pooled connection would still be chosen for a new connection. */
   readonly isCurrent: (socket: Duplex) => boolean
+  /** Set if the request counts as traffic of the mesh. */
+  readonly timer?: RequestTimer
 }
 
 /** Defaults for a request that is forwarded unchanged. */

@@ -26,6 +26,7 @@ export class Http2Sessions {
   readonly #context: RequestsContext
   readonly #pool = new Map<string, PooledSession>()
   readonly #pingedMs = new WeakMap<ClientHttp2Session, number>()
+  readonly #sockets = new WeakMap<ClientHttp2Session, Socket>()
   readonly #closed = new AbortController()
 
   constructor(context: RequestsContext) {
@@ -45,6 +46,11 @@ export class Http2Sessions {
     this.#pool.set(destination.name, pooled)
     pooled.opened.catch(() => this.#forget(pooled))
     return pooled.opened
+  }
+
+  /** Returns the dialed socket. `session.socket` is only a proxy for it. */
+  socketOf(session: ClientHttp2Session): Socket | undefined {
+    return this.#sockets.get(session)
   }
 
   /** Stops using sessions to stale endpoints. Requests in progress continue. */
@@ -93,6 +99,7 @@ export class Http2Sessions {
     const { signal } = this.#closed
     pooled.socket = socket
     const session = connectHttp2('http://localhost', { createConnection: () => socket })
+    this.#sockets.set(session, socket)
     session.on('error', this.#context.onError)
     session.on('goaway', () => this.#forget(pooled))
     session.on('close', () => this.#forget(pooled))

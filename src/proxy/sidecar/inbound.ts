@@ -178,6 +178,9 @@ export class Inbound {
     }
     const mode = proxyConfig && this.#forwardingMode(proxyConfig, caller)
     if (!proxyConfig || !mode) {
+      // Envoy would accept the connection of an HTTP service, and deny the request that the caller opened it for.
+      const what = proxyConfig && isL7Protocol(proxyConfig.Public.Protocol) ? 'request' : 'connection'
+      if (proxyConfig) this.#dependencies.traffic.denied(caller, what)
       socket.destroy()
       return
     }
@@ -229,6 +232,7 @@ export class Inbound {
         )
       },
       denial: DENIAL,
+      onDenied: () => this.#dependencies.traffic.denied(call.caller, 'request'),
       failure: APP_FAILURE,
       allows: (request) => {
         const rules = current()

@@ -15,6 +15,7 @@ import {
   isL7Protocol,
   pickWeighted,
   type ResolvedEndpoint,
+  type ResolvedTarget,
   type ResolvedUpstream,
   routeRequest,
   type SidecarConfig,
@@ -182,7 +183,8 @@ export class Outbound {
   }
 
   #forwardRequests(socket: Socket, open: OpenUpstream): void {
-    const { clock, random, refused } = this.#dependencies
+    const { clock, random, refused, traffic } = this.#dependencies
+    const timerFor = (cluster: string) => traffic.request(() => this.#firstCalleeOf(cluster))
     const context: RequestsContext = {
       clock,
       allows: () => {
@@ -192,10 +194,12 @@ export class Outbound {
         return false
       },
       denial: OVERFLOW_REPLY,
+      onDenied: (request) => timerFor(routeRequest(open.upstream, request, random).cluster).end(undefined, null, false),
       destination: (request) => {
         const { cluster, ...route } = routeRequest(open.upstream, request, random)
         const dial = (signal: AbortSignal) => this.#connect(open.upstream, cluster, { signal, allowHalfOpen: false })
-        return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled) }
+        const timer = timerFor(cluster)
+        return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled), timer }
       },
       failure: NO_HEALTHY_UPSTREAM_REPLY,
       onError: (error) => refused('upstream', messageOf(error)),
@@ -212,23 +216,34 @@ export class Outbound {
 
   /** @throws SIDECAR_NO_ENDPOINT */
   async #connect(upstream: ResolvedUpstream, cluster: string, how: DialSettings): Promise<Socket> {
-    const { random } = this.#dependencies
+    const { random, traffic } = this.#dependencies
     const isAvoided = (attempt: DialAttempt) => this.#unreachable.isAvoided(attempt)
     const found = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)
     let reason = 'no healthy endpoint is known'
+    let isTried = false
     for (const attempt of dialPlan(found, { random, isAvoided })) {
       if (how.signal.aborted) break
+      isTried = true
       try {
         const socket = await this.#dial(attempt, how)
         this.#unreachable.succeeded(attempt)
         this.#endpointOf.set(socket, { ...attempt, cluster })
+        traffic.connected(calleeOf(attempt.target), socket)
         return socket
       } catch (error) {
         reason = messageOf(error)
-        if (!how.signal.aborted) this.#unreachable.failed(attempt)
+        if (how.signal.aborted) break
+        this.#unreachable.failed(attempt)
+        traffic.connectFailed(calleeOf(attempt.target))
       }
     }
+    if (!isTried && !how.signal.aborted) traffic.connectFailed(this.#firstCalleeOf(cluster))
     throw proxyError('SIDECAR_NO_ENDPOINT', { upstream: upstream.ID, reason })
+  }
+
+  /** The callee of a cluster's calls unless they fail over. */
+  #firstCalleeOf(cluster: string): string {
+    return calleeOf(this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)?.Targets[0])
   }
 
   /**
@@ -301,6 +316,9 @@ interface DialSettings {
   readonly signal: AbortSignal
   readonly allowHalfOpen: boolean
 }
+
+/** Returns the SPIFFE ID of a target's service; empty if it is not known. */
+const calleeOf = (target: ResolvedTarget | undefined): string => target?.SpiffeIDs[0] ?? ''
 
 /** Counts the requests in progress to an upstream, across all connections. */
 function activeRequests({ requests }: OpenUpstream): number {

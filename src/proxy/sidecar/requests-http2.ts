@@ -74,7 +74,15 @@ async function forwardStream(
   stream.on('trailers', (last) => {
     lastOfCaller = outgoing(last)
   })
+  let status: number | undefined
+  let socket: Socket | undefined
+  const { timer } = destination
+  if (timer) {
+    if (!stream.endAfterHeaders) stream.once('end', timer.sent)
+    stream.once('close', () => timer.end(status, socket, stream.rstCode === constants.NGHTTP2_NO_ERROR))
+  }
   const session = await sessions.to(destination)
+  socket = sessions.socketOf(session)
   if (stream.destroyed) return
   const requestHeaders = { ...headers, ':path': destination.target }
   const forwarded = session.request(outgoing(requestHeaders, destination.requestHeaders), {
@@ -90,6 +98,7 @@ async function forwardStream(
     if (stream.destroyed || stream.headersSent) return
     try {
       stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })
+      status = response[':status']
       forwarded.pipe(stream)
     } catch {
       // Node accepts some status codes in a received response, but refuses to send those same codes.

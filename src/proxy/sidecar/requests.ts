@@ -43,6 +43,8 @@ export interface RequestsContext {
   readonly allows: (request: CallRequest) => boolean
   /** The response to requests that `allows` denies. */
   readonly denial: LocalReply
+  /** Called once for each new request that `allows` denies. */
+  readonly onDenied?: (request: CallRequest) => void
   readonly destination: (request: CallRequest) => Destination
   /** The response to requests whose destination is unreachable. */
   readonly failure: LocalReply
@@ -87,7 +89,10 @@ export class RequestsConnection implements Drainable {
    * @returns a function to call when the request finishes; undefined if the request is denied
    */
   begin(request: CallRequest): (() => void) | undefined {
-    if (!this.context.allows(request)) return undefined
+    if (!this.context.allows(request)) {
+      this.context.onDenied?.(request)
+      return undefined
+    }
     this.#active.add(request)
     return () => this.#active.delete(request)
   }
@@ -171,7 +176,13 @@ export class Http1Requests {
     response.once('close', over)
     const destination = connection.context.destination(call)
     limitTime(request, response, destination.timeoutMs, connection.context.clock)
-    proxyRequest(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
+    const last: LastAttempt = { forwarded: undefined, status: undefined }
+    const { timer } = destination
+    if (timer) {
+      if (hasBody(request)) request.once('end', timer.sent)
+      response.once('close', () => timer.end(last.status, last.forwarded?.socket, response.writableFinished))
+    }
+    proxyRequest(request, response, { served, destination, last, retries: hasBody(request) ? 0 : destination.retries })
   }
 
   /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts the upgrade. */
@@ -189,8 +200,18 @@ export class Http1Requests {
     const destination = served.connection.context.destination(call)
     const upgrade = ['Connection', 'Upgrade', 'Upgrade', 'websocket']
     const forwarded = forward(request, served, destination, upgrade)
-    socket.once('close', () => forwarded.destroy())
+    let { timer } = destination
+    // A WebSocket counts when its handshake ends, and its lifetime is not a latency.
+    const count = (status?: number) => {
+      timer?.end(status, forwarded.socket, false)
+      timer = undefined
+    }
+    socket.once('close', () => {
+      count()
+      forwarded.destroy()
+    })
     forwarded.on('upgrade', (upstreamResponse, local, first) => {
+      count(upstreamResponse.statusCode)
       socket.write(`${headText(upstreamResponse, destination)}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
       socket.write(first)
       local.write(head)
@@ -201,6 +222,7 @@ export class Http1Requests {
       local.pipe(socket)
     })
     forwarded.on('response', (upstreamResponse) => {
+      count(upstreamResponse.statusCode)
       socket.write(`${headText(upstreamResponse, destination)}Connection: close\r\n\r\n`)
       upstreamResponse.pipe(socket, { end: false })
       upstreamResponse.on('close', () => socket.destroySoon())
@@ -210,15 +232,28 @@ export class Http1Requests {
   }
 }
 
+/** The latest attempt to forward a request. */
+interface LastAttempt {
+  forwarded: ClientRequest | undefined
+  /** The status of the response that was passed to the client. */
+  status: number | undefined
+}
+
 /** Forwards a request to its destination and returns the response, with retries. */
 function proxyRequest(
   request: IncomingMessage,
   response: ServerResponse,
-  way: { readonly served: ConnectionState; readonly destination: Destination; readonly retries: number },
+  way: {
+    readonly served: ConnectionState
+    readonly destination: Destination
+    readonly last: LastAttempt
+    readonly retries: number
+  },
 ): void {
-  const { served, destination, retries } = way
+  const { served, destination, last, retries } = way
   const { context } = served.connection
   const forwarded = forward(request, served, destination, framingOf(request))
+  last.forwarded = forwarded
   response.once('close', () => forwarded.destroy())
   const retry = (status: number | undefined): boolean => {
     const isAgain = retries > 0 && destination.isRetried(status)
@@ -237,6 +272,7 @@ function proxyRequest(
       request.socket.destroy()
       return
     }
+    last.status = upstreamResponse.statusCode
     upstreamResponse.on('end', () => {
       if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(pairsOf(upstreamResponse.rawTrailers))
     })

@@ -5,6 +5,7 @@
  * - outbound.ts accepts the application's local connections and forwards them to an upstream endpoint, after verifying
  *   the endpoint's identity.
  * - exposed.ts serves selected paths without mTLS.
+ * - traffic-meter.ts counts calls and denials, and traffic-report.ts sends the counts to the agent.
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */
@@ -18,12 +19,14 @@ import type { SidecarDependencies } from './dependencies.ts'
 import { ExposedListeners } from './exposed.ts'
 import { HANDSHAKE_LIMITS, type HandshakeLimits, Inbound } from './inbound.ts'
 import { Outbound } from './outbound.ts'
+import { TrafficMeter } from './traffic-meter.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
 type Direction = keyof SidecarConfig['TLS']
 
 /** Proxies one service's inbound and outbound traffic according to the latest proxy config. */
 export class Sidecar {
+  readonly traffic: TrafficMeter
   readonly #dependencies: SidecarDependencies
   readonly #inbound: Inbound
   readonly #outbound: Outbound
@@ -39,9 +42,11 @@ export class Sidecar {
       dependencies.metrics.count('hanse.sidecar.refused', 1, { why })
       log.warn(why, 'connection refused', { why, detail })
     }
-    this.#inbound = new Inbound({ ...dependencies, refused }, limits)
-    this.#outbound = new Outbound({ ...dependencies, refused })
-    this.#exposed = new ExposedListeners({ ...dependencies, refused })
+    this.traffic = new TrafficMeter(dependencies.clock)
+    const shared = { ...dependencies, refused, traffic: this.traffic }
+    this.#inbound = new Inbound(shared, limits)
+    this.#outbound = new Outbound(shared)
+    this.#exposed = new ExposedListeners(shared)
   }
 
   /**

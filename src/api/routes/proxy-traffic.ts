@@ -1,0 +1,31 @@
+/**
+ * The route on which built-in sidecars report their traffic.
+ */
+import { TrafficReport } from '#codec'
+import { MAX_REPORT_SAMPLES } from '#traffic'
+import type { AgentPort } from '../agent-port.ts'
+import { apiError } from '../errors.ts'
+import { decodeBody } from '../http/request.ts'
+import { bodylessResponse, EMPTY_RESPONSE } from '../http/response.ts'
+import { call, type Route } from '../http/route.ts'
+
+/** A busy upstream takes about 2 kB. */
+const MAX_REPORT_BYTES = 1024 * 1024
+
+export function proxyTrafficRoute(agent: AgentPort): Route {
+  const PUT = call(async (request) => {
+    // Authorize first, so that only a sidecar can make the server read and parse a report.
+    const record = await agent.trafficRecorder(request.rest, request.token)
+    if (!record) return bodylessResponse(204)
+    const { Samples } = decodeBody(TrafficReport, await request.body(MAX_REPORT_BYTES), {
+      type: 'TrafficReport',
+      path: '',
+    })
+    if (Samples.length > MAX_REPORT_SAMPLES) {
+      throw apiError('BAD_BODY', { problem: `a traffic report may have at most ${MAX_REPORT_SAMPLES} samples` })
+    }
+    record(Samples)
+    return EMPTY_RESPONSE
+  })
+  return { pattern: '/v1/internal/proxy-traffic/', methods: { PUT } }
+}

@@ -1,0 +1,61 @@
+/**
+ * Sends the built-in sidecar's traffic counts to the agent. A failure never affects the traffic itself.
+ */
+import { type Clock, type Logger, messageOf, sleep } from '#base'
+import { type HttpClient, segment } from '#client'
+import { TrafficReport } from '#codec'
+import { REPORT_INTERVAL_MS } from '#traffic'
+import { isUnknownEndpoint } from '../unsupported-server.ts'
+import type { TrafficMeter } from './traffic-meter.ts'
+
+/** Time between reports to a server that does not collect traffic, which an upgrade or a restart may change. */
+export const UNWANTED_INTERVAL_MS = 60_000
+const TIMEOUT_MS = 2_000
+/** The status with which a server says that traffic collection is disabled. */
+const DISABLED = 204
+
+interface ReportDependencies {
+  readonly client: HttpClient
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/**
+ * Reports at every interval, even without traffic, so that the server can tell an idle sidecar from a silent one. When
+ * the signal aborts, sends a last report and resolves.
+ *
+ * A failed report is not sent again: the server may have counted it, and would otherwise count it at the wrong time.
+ */
+export async function reportSidecarTraffic(
+  proxyId: string,
+  meter: Pick<TrafficMeter, 'take'>,
+  { signal, ...dependencies }: ReportDependencies & { readonly signal: AbortSignal },
+): Promise<void> {
+  const pause = (ms: number) => sleep(dependencies.clock, ms, signal).catch(() => undefined)
+  for (;;) {
+    const isLast = signal.aborted
+    const isWanted = await send(proxyId, TrafficReport.of({ Samples: meter.take() }), dependencies)
+    if (isLast) return
+    await pause(isWanted ? REPORT_INTERVAL_MS : UNWANTED_INTERVAL_MS)
+    if (isWanted) continue
+    if (signal.aborted) return
+    // The server would take a minute's traffic for that of one interval.
+    meter.take()
+  }
+}
+
+/** @returns false if the server does not collect traffic */
+async function send(proxyId: string, report: TrafficReport, { client, log }: ReportDependencies): Promise<boolean> {
+  const failed = (error: string) => log.debug('failed to report traffic to the agent', { error })
+  try {
+    const { status, body } = await client.request('PUT', `/v1/internal/proxy-traffic/${segment(proxyId)}`, {
+      body: TrafficReport.toJson(report),
+      timeoutMs: TIMEOUT_MS,
+    })
+    if (status === DISABLED || isUnknownEndpoint(status, body.toString())) return false
+    if (status !== 200) failed(body.toString().trim())
+  } catch (error) {
+    failed(messageOf(error))
+  }
+  return true
+}
