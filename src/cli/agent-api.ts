@@ -30,6 +30,18 @@ export class AgentApi {
     return this.#withErrorPrefix(doing, () => this.#client.get(question, { query, signal: this.#signal }))
   }
 
+  /** Like `get()`, and also says whether ACLs have removed results. @throws REQUEST_FAILED */
+  getFiltered<T>(
+    doing: string,
+    question: ApiResource<T>,
+  ): Promise<{ readonly value: T; readonly isFiltered: boolean }> {
+    return this.#withErrorPrefix(doing, async () => {
+      const response = await this.#client.expect('GET', question.path, { signal: this.#signal })
+      const isFiltered = response.headers['x-consul-results-filtered-by-acls'] === 'true'
+      return { value: this.#client.decode(question, response), isFiltered }
+    })
+  }
+
   /** Like `get()`, but returns undefined if the object does not exist. @throws REQUEST_FAILED */
   find<T>(doing: string, question: ApiResource<T>, query: Query = {}): Promise<T | undefined> {
     return this.#withErrorPrefix(doing, () => this.#client.find(question, { query, signal: this.#signal }))

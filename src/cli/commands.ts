@@ -255,6 +255,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Lists the intentions that match a source or destination service',
     load: () => import('./intention/match.ts'),
   },
+  'intention suggest': {
+    summary: 'Suggests intentions for observed calls',
+    load: () => import('./intention/suggest.ts'),
+  },
   join: { summary: 'Makes the agent join a gossip pool', load: () => import('./join.ts') },
   keygen: { summary: 'Generates a gossip encryption key', load: () => import('./keygen.ts') },
   keyring: { summary: 'Manages the gossip encryption keys of all datacenters', load: () => import('./keyring.ts') },
@@ -372,6 +376,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   'tls ca create': { summary: 'Creates a certificate authority (CA)', load: () => import('./tls/ca-create.ts') },
   'tls cert create': { summary: 'Creates a certificate signed by the CA', load: () => import('./tls/cert-create.ts') },
+  traffic: { summary: 'Shows the traffic of services in all datacenters', load: () => import('./traffic/traffic.ts') },
   'troubleshoot call': {
     summary: 'Diagnoses whether one service can call another, and if not, why',
     load: () => import('./troubleshoot/call.ts'),

@@ -104,6 +104,17 @@ export const kubernetesError = errorTable({
     status: 500,
     message: ({ reason }: { reason: string }) => `The servers are not ready: ${reason}`,
   },
+  SERVER_COMMAND_FAILED: {
+    status: 500,
+    message: ({ command, pod, reason }: { command: string; pod: string; reason: string; hint: string }) =>
+      `Failed to run "${command}" in pod ${pod}: ${reason}`,
+    hint: ({ hint }: { command: string; pod: string; reason: string; hint: string }) => hint,
+  },
+  NAMES_MIGRATING: {
+    status: 409,
+    message: () => 'Cannot suggest ServiceIntentions resources: the cluster is migrating to qualified names',
+    hint: () => 'finish the migration first, because each service has two names until then',
+  },
   LOGINS_UNCHECKED: {
     status: 500,
     message: ({ primary, secondary, reason }: { primary: string; secondary: string; method: string; reason: string }) =>

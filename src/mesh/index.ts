@@ -63,6 +63,13 @@ export {
   upsertIntention,
 } from './intentions/edit.ts'
 export {
+  type IntentionSuggestion,
+  type NeededCall,
+  type SuggestedEntry,
+  type SuggestedSource,
+  suggestIntentions,
+} from './intentions/suggest.ts'
+export {
   allowedDestinationPredicate,
   byPrecedence,
   checkIntention,

@@ -5,7 +5,6 @@
 import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
 import { ProxiesReply } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import { isReady, type Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
@@ -15,10 +14,10 @@ import { keyOf, type MeshPod } from '../registration/trimmed-objects.ts'
 import { type CallHop, withKubernetesAdvice } from './call-advice.ts'
 import { type Destination, destinationByName, destinationOf, parseDialedAddress } from './call-destination.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { injectedPods, isActive, listIfAllowed, listObjects, modelOf, proxiesOf } from './mesh-pods.ts'
+import { injectedPods, isActive, listIfAllowed, modelOf, proxiesOf } from './mesh-pods.ts'
 import type { EventObject } from './pod-status.ts'
 import { installedRelease } from './releases.ts'
-import { execInServer } from './server-exec.ts'
+import { serverShell } from './server-shell.ts'
 import { RESTART_HINT, uninjectedFindings } from './uninjected-pods.ts'
 import {
   type Explanation,
@@ -170,17 +169,5 @@ async function obstacleOf(
   return {
     text: 'the pod has not started',
     hint: `for details, run kubectl describe pod ${name} --namespace ${namespace}`,
-  }
-}
-
-/** Returns a function that runs a command in a ready server pod and parses its JSON output. */
-async function serverShell(settings: ControllerSettings, tools: ClusterTools) {
-  const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
-  const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isReady)
-  if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
-  return async (command: string): Promise<unknown> => {
-    const answer = await execInServer(command, { settings, server }, tools)
-    if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
-    return JSON.parse(answer)
   }
 }

@@ -1,0 +1,95 @@
+/**
+ * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
+ */
+import { messageOf } from '#base'
+import { type ApiResource, listOf, TRAFFIC } from '#client'
+import {
+  KubernetesRoute,
+  KubernetesService,
+  ServiceIntentions,
+  ServiceResolver,
+  ServiceRouter,
+  ServiceSplitter,
+  string,
+  struct,
+  TrafficSummary,
+} from '#codec'
+import type { AgentApi } from '../agent-api.ts'
+import { readTextFile } from '../api-flags.ts'
+import { cliError } from '../errors.ts'
+
+/** What `-dump-inputs` prints. With `-context`, the command reads this from a server pod, which may be another release. */
+export const SuggestInputs = struct('SuggestInputs', {
+  Traffic: TrafficSummary,
+  Intentions: listOf(ServiceIntentions),
+  Routers: listOf(ServiceRouter),
+  Splitters: listOf(ServiceSplitter),
+  Resolvers: listOf(ServiceResolver),
+  Routes: listOf(struct('DatacenterRoutes', { Datacenter: string, Routes: listOf(KubernetesRoute) })),
+  /** The Kubernetes Services of the local datacenter. */
+  Services: listOf(KubernetesService),
+  /** What could not be read. */
+  Warnings: listOf(string),
+})
+export type SuggestInputs = ReturnType<typeof SuggestInputs.of>
+
+const GATEWAY_API = {
+  path: '/v1/internal/gateway-api',
+  kind: struct('GatewayApi', { Routes: listOf(KubernetesRoute) }),
+}
+const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
+
+/** @throws REQUEST_FAILED */
+export async function readInputs(agent: AgentApi, window: string): Promise<SuggestInputs> {
+  const Warnings: string[] = []
+  const entries = async <T>(kind: string, schema: ApiResource<T>['kind']) => {
+    const resource = { path: `/v1/config/${kind}`, kind: listOf(schema) }
+    const { value, isFiltered } = await agent.getFiltered(`Error listing ${kind} entries`, resource)
+    const effect =
+      kind === 'service-intentions'
+        ? 'the output may replace sources that it does not list'
+        : 'intentions for routed calls may be missing'
+    if (isFiltered) Warnings.push(`the token may not read all ${kind} entries, so ${effect}`)
+    return value
+  }
+  const optional = (error: unknown) => {
+    Warnings.push(messageOf(error))
+    return []
+  }
+  const Traffic = await agent.get('Error querying traffic', TRAFFIC, { window })
+  const calling = new Set((Traffic.Edges ?? []).map(({ SourceDatacenter }) => SourceDatacenter))
+  const routes = (Traffic.Datacenters ?? [])
+    .filter(({ Datacenter, Status }) => calling.has(Datacenter) && ['ok', 'partial'].includes(Status))
+    .map(({ Datacenter }) =>
+      agent
+        .get(`failed to read the Gateway API routes of ${Datacenter}`, GATEWAY_API, { dc: Datacenter })
+        .then(({ Routes }) => [{ Datacenter, Routes }], optional),
+    )
+  const [Intentions, Routers, Splitters, Resolvers, Services, Routes] = await Promise.all([
+    entries('service-intentions', ServiceIntentions),
+    entries('service-router', ServiceRouter),
+    entries('service-splitter', ServiceSplitter),
+    entries('service-resolver', ServiceResolver),
+    agent.get('failed to read the Kubernetes Services', KUBERNETES_SERVICES).catch(optional),
+    Promise.all(routes).then((each) => each.flat()),
+  ])
+  return { Traffic, Intentions, Routers, Splitters, Resolvers, Routes, Services, Warnings: Warnings.sort() }
+}
+
+/** Reads the saved output of `hanse traffic -format=json`, with or without `-watch`. @throws FILE_UNREADABLE */
+export function readSavedTraffic(path: string): readonly TrafficSummary[] {
+  // Each summary starts in the first column, and nothing else does.
+  const texts = readTextFile(path)
+    .trim()
+    .split(/\n(?=\{)/)
+  try {
+    return texts.map((text) => {
+      const summary = TrafficSummary.fromJson(JSON.parse(text), '', { unknownKeys: 'skip' })
+      if (summary.EndMs === 0) throw new Error('EndMs is missing')
+      return summary
+    })
+  } catch (error) {
+    const reason = `it is not the output of "hanse traffic -format=json": ${messageOf(error)}`
+    throw cliError('FILE_UNREADABLE', { path, reason }, error)
+  }
+}

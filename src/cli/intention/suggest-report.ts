@@ -1,0 +1,109 @@
+/**
+ * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
+ */
+import type { TrafficSummary } from '#codec'
+import type { IntentionSuggestion, NeededCall, SuggestedSource } from '#mesh'
+import { columns } from '../columns.ts'
+import { coverageGaps, displayName, lateStarts, periodText } from '../traffic/text.ts'
+
+/** Periods that are closer than a proxy's report interval count as one. */
+const MAX_GAP_MS = 5_000
+
+export interface Period {
+  readonly StartMs: number
+  readonly EndMs: number
+}
+
+/** Returns the periods in which a datacenter was collecting, merged and in order. */
+export function observedPeriods(summaries: readonly TrafficSummary[]): readonly Period[] {
+  const periods = summaries.map(({ StartMs, EndMs, Datacenters }) => {
+    const since = (Datacenters ?? []).map(({ SinceMs }) => SinceMs).filter((ms) => ms > 0)
+    return { StartMs: Math.min(Math.max(StartMs, since.length > 0 ? Math.min(...since) : 0), EndMs), EndMs }
+  })
+  const merged: Period[] = []
+  for (const period of periods.sort((a, b) => a.StartMs - b.StartMs)) {
+    const last = merged.at(-1)
+    if (last === undefined || period.StartMs > last.EndMs + MAX_GAP_MS) merged.push(period)
+    else merged[merged.length - 1] = { ...last, EndMs: Math.max(last.EndMs, period.EndMs) }
+  }
+  return merged
+}
+
+/** Lists the reasons why a call that works now may fail after the switch. */
+export function trafficWarnings(summaries: readonly TrafficSummary[], { jwtChanges }: IntentionSuggestion): string[] {
+  const edges = summaries.flatMap(({ Edges }) => Edges ?? [])
+  const hidden = new Set(edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayName(Destination)))
+  const warnings = [
+    ...(edges.length === 0 ? ['no calls were observed'] : []),
+    ...summaries.flatMap(({ Datacenters }) => (Datacenters ?? []).flatMap(coverageGaps)),
+    ...(hidden.size === 0
+      ? []
+      : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),
+    ...jwtChanges.map(
+      ({ caller, destination }) =>
+        `check the JWT requirement for calls from ${displayName(caller.name)} to ${displayName(destination)}: the suggested source has that of its own entry, not the one that applies now`,
+    ),
+  ]
+  return [...new Set(warnings)]
+}
+
+function reasonOf({ source, call }: SuggestedSource): string {
+  const observed = displayName(call.observed)
+  if (source.Action === '') return 'allows the requests that match no permission, as the default does now'
+  if (call.reason === 'observed') return 'observed'
+  return call.reason === 'dialed' ? `inferred: routes to ${observed}` : `inferred: split or failover with ${observed}`
+}
+
+const callerText = (name: string, datacenter: string): string =>
+  datacenter === '' ? displayName(name) : `${displayName(name)} in ${datacenter}`
+
+const callCells = ({ caller, destination }: NeededCall) => [
+  callerText(caller.name, caller.datacenter),
+  displayName(destination),
+]
+
+function section(title: string, titles: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const lines = [...new Set(columns([titles, ...rows]).split('\n'))]
+  return rows.length === 0 ? [] : [[title, ...lines.map((line) => `  ${line}`)].join('\n')]
+}
+
+export function reportText(
+  suggestion: IntentionSuggestion,
+  [current, ...saved]: readonly [TrafficSummary, ...TrafficSummary[]],
+  warnings: readonly string[],
+): string {
+  const { entries, denied, unused, allowAll } = suggestion
+  const periods = observedPeriods([current, ...saved]).map(({ StartMs, EndMs }) => periodText(StartMs, EndMs))
+  const changes = entries.flatMap(({ entry, changes }) =>
+    changes.map((each) => [
+      callerText(each.source.Name, each.source.Datacenter),
+      displayName(entry.Name),
+      reasonOf(each),
+    ]),
+  )
+  const allowing = (current.Datacenters ?? []).filter(
+    ({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'allow',
+  )
+  const steps = [
+    ...allowAll.map(({ SourceDatacenter }) => `delete the intention from ${callerText('*', SourceDatacenter)} to *`),
+    ...(allowing.length === 0
+      ? []
+      : [`set default_intention_policy = "deny" in ${allowing.map(({ Datacenter }) => Datacenter).join(', ')}`]),
+  ]
+  const ends = ['Source', 'Destination']
+  return [
+    [`Observed ${periods.join(', and ')}. Calls at other times are not covered.`, ...lateStarts(current)].join('\n'),
+    ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
+    ...section('Suggested intentions:', [...ends, 'Reason'], changes),
+    ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),
+    ...section(
+      'Intentions that no observed call used:',
+      ends,
+      unused.map((each) => [callerText(each.SourceName, each.SourceDatacenter), displayName(each.DestinationName)]),
+    ),
+    ...(steps.length === 0 ? [] : [`To deny all other calls afterwards, ${steps.join(', and ')}.`]),
+    ...(warnings.length === 0
+      ? []
+      : [[...warnings, 'switching to default-deny now can break calls'].map((text) => `WARNING: ${text}`).join('\n')]),
+  ].join('\n\n')
+}

@@ -1,0 +1,146 @@
+/**
+ * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
+ */
+import { escapeControlCharacters } from '#base'
+import { goJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
+import type { ClusterTools } from '#kubernetes'
+import type { IntentionSuggestion, NeededCall, SuggestedEntry } from '#mesh'
+import type { Command, CommandContext } from '../command.ts'
+import { releaseNamespaceOf, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from '../traffic/source.ts'
+import { readInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
+import { observedPeriods, reportText, trafficWarnings } from './suggest-report.ts'
+
+const JSON_INDENT = '    '
+const STATUS_INCOMPLETE = 2
+
+interface Output {
+  readonly text: string
+  readonly warnings: readonly string[]
+}
+
+const localDatacenter = ({ Traffic }: SuggestInputs): string =>
+  Traffic.Datacenters?.find(({ IsLocal }) => IsLocal)?.Datacenter ?? ''
+
+/** Returns an entry as `hanse config write` takes it, without the fields that the servers fill in. */
+function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedEntry): unknown {
+  const json = ServiceIntentions.toJson(ServiceIntentions.of({ Name, Sources, JWT, Meta }))
+  const without = (value: unknown, keys: RegExp) =>
+    Object.fromEntries(Object.entries(value ?? {}).filter(([key]) => !keys.test(key)))
+  return {
+    ...without(json, /^(?:Hash|CreateIndex|ModifyIndex)$/),
+    Sources: (Sources ?? []).flatMap((each) =>
+      each ? [without(SourceIntention.toJson(each), /^(?:Legacy.*|Precedence|Type)$/)] : [],
+    ),
+  }
+}
+
+async function asEntries({ entries }: IntentionSuggestion, inputs: SuggestInputs): Promise<Output> {
+  const { managingDatacenter } = await import('#kubernetes')
+  const lines: string[] = []
+  const warnings: string[] = []
+  for (const each of entries) {
+    // The controller would undo the write.
+    const owner = managingDatacenter(each.before, localDatacenter(inputs))
+    if (owner === undefined) lines.push(JSON.stringify(entryJson(each)))
+    else
+      warnings.push(
+        `the output omits ${each.entry.Name}, which a ServiceIntentions resource manages: use -format=yaml for the cluster of ${owner}`,
+      )
+  }
+  return { text: lines.join('\n'), warnings }
+}
+
+async function asResources(
+  { entries }: IntentionSuggestion,
+  inputs: SuggestInputs,
+  { flags }: CommandContext,
+  cluster: ClusterTools | undefined,
+): Promise<Output> {
+  const { clusterIntentions, resourcesYaml, suggestedResources } = await import('#kubernetes')
+  const { resources, warnings } = suggestedResources(entries, {
+    datacenter: localDatacenter(inputs),
+    releaseNamespace: releaseNamespaceOf(flags),
+    services: inputs.Services,
+    entries: inputs.Intentions,
+    known: cluster && (await clusterIntentions(flags.string('release'), cluster)),
+  })
+  return { text: resourcesYaml(resources).trimEnd(), warnings }
+}
+
+const callJson = ({ caller, destination, datacenter }: NeededCall) => ({
+  ...{ Source: caller.name, SourceDatacenter: caller.datacenter },
+  ...{ Destination: destination, DestinationDatacenter: datacenter },
+})
+
+export const command: Command = {
+  name: 'intention suggest',
+  help: `Prints the intentions that keep the observed calls working once the default is deny and no intention allows * to call *.
+Existing sources are kept, and denied calls are not suggested. Standard error gets a report: the observed period, the reason for each
+suggestion, the intentions that no call used, and warnings about calls that could not be observed. The command changes nothing.`,
+  exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
+  flags: {
+    ...SOURCE_FLAGS,
+    window: { kind: 'string', value: 'duration', help: 'Period to consider, from 5s to 1h (default: 1h)' },
+    include: {
+      kind: 'list',
+      value: 'file',
+      help: 'Also consider the saved output of `hanse traffic -format=json`. Repeat the flag for several files',
+    },
+    'observed-only': {
+      kind: 'bool',
+      help: 'Omit the intentions that routers, splitters, resolvers and Gateway API routes imply',
+    },
+    format: {
+      kind: 'string',
+      value: 'yaml, entries or json',
+      help: 'ServiceIntentions resources (yaml, the default), one config entry per line (entries), or the whole report (json)',
+    },
+    'dump-inputs': { kind: 'bool', help: 'Print the traffic and the configuration as JSON, and suggest nothing' },
+  },
+  async run(context) {
+    const { flags, print, warn } = context
+    const format = flags.choice('format', ['yaml', 'entries', 'json'])
+    const window = windowOf(flags, '1h')
+    const saved = flags.list('include').flatMap(readSavedTraffic)
+    const cluster = await selectedCluster(context)
+
+    const suggest = async (inputs: SuggestInputs) => {
+      if (flags.bool('dump-inputs')) {
+        print(JSON.stringify(SuggestInputs.toJson(inputs)))
+        return 0
+      }
+      const { suggestIntentions } = await import('#mesh')
+      const summaries = [inputs.Traffic, ...saved] as const
+      const suggestion = suggestIntentions({
+        edges: summaries.flatMap(({ Edges }) => Edges ?? []),
+        datacenters: inputs.Traffic.Datacenters ?? [],
+        entries: [...inputs.Intentions, ...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers],
+        routes: inputs.Routes.map(({ Datacenter, Routes }) => ({ datacenter: Datacenter, routes: Routes })),
+        observedOnly: flags.bool('observed-only'),
+      })
+      const warnings = [...trafficWarnings(summaries, suggestion), ...inputs.Warnings]
+      if (format === 'json') {
+        const report = {
+          Periods: observedPeriods(summaries),
+          Entries: suggestion.entries.map(entryJson),
+          Denied: suggestion.denied.map(callJson),
+          Unused: suggestion.unused.map((each) => Intention.toJson(each)),
+          Warnings: warnings,
+        }
+        print(goJson(report, { indent: JSON_INDENT }))
+      } else {
+        const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
+        warnings.push(...output.warnings)
+        if (output.text !== '') print(output.text)
+        warn(escapeControlCharacters(reportText(suggestion, summaries, warnings)))
+      }
+      return warnings.length === 0 ? 0 : STATUS_INCOMPLETE
+    }
+
+    if (cluster === undefined) return withLocalAgent(context, async (agent) => suggest(await readInputs(agent, window)))
+    const { runInServer } = await import('#kubernetes')
+    const words = ['intention', 'suggest', '-dump-inputs', `-window=${window}`]
+    const json = await runInServer(words, flags.string('release'), cluster)
+    return suggest(SuggestInputs.fromJson(json, '', { unknownKeys: 'skip' }))
+  },
+}

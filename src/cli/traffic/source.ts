@@ -1,0 +1,53 @@
+/**
+ * Where the traffic commands get their data: from an agent's HTTP API or, with `-context`, from a server pod.
+ */
+import type { ClusterTools } from '#kubernetes'
+import { type AgentApi, withAgent } from '../agent-api.ts'
+import { CLIENT_FLAGS } from '../api-flags.ts'
+import { type CommandContext, type FlagSpecs, Flags } from '../command.ts'
+import { cliError } from '../errors.ts'
+
+const MIN_WINDOW_MS = 5_000
+const MAX_WINDOW_MS = 3_600_000
+
+export const SOURCE_FLAGS: FlagSpecs = {
+  ...CLIENT_FLAGS,
+  context: {
+    kind: 'string',
+    value: 'name',
+    help: 'Query a server pod in this kubeconfig context through kubectl, instead of an agent',
+  },
+  'release-namespace': { kind: 'string', value: 'name', help: 'Namespace of the Helm release (default: consul)' },
+  release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
+}
+
+export const releaseNamespaceOf = (flags: Flags): string => flags.string('release-namespace') || 'consul'
+
+/** Returns the `window` parameter. @throws FLAG_VALUE */
+export function windowOf(flags: Flags, fallback: string): string {
+  const windowMs = flags.durationMs('window')
+  if (windowMs === undefined) return fallback
+  if (windowMs >= MIN_WINDOW_MS && windowMs <= MAX_WINDOW_MS) return `${Math.round(windowMs / 1_000)}s`
+  throw cliError('FLAG_VALUE', {
+    flag: 'window',
+    value: flags.string('window') ?? '',
+    wanted: 'a duration from 5s to 1h',
+  })
+}
+
+/** Returns kubectl for the cluster that `-context` selects, or undefined without that flag. @throws ARGUMENTS */
+export async function selectedCluster({ flags, signal }: CommandContext): Promise<ClusterTools | undefined> {
+  if (!flags.has('context')) return undefined
+  // The command in the pod uses the management token, so it must not look as if another token limited the result.
+  const ignored = Object.keys(CLIENT_FLAGS).find((name) => flags.has(name))
+  if (ignored !== undefined) throw cliError('ARGUMENTS', { message: `-context cannot be combined with -${ignored}` })
+  const { ClusterTools: Tools } = await import('#kubernetes')
+  return new Tools({ context: flags.string('context') || undefined, namespace: releaseNamespaceOf(flags), signal })
+}
+
+/** Like `withAgent()`, but `-datacenter` stays a filter and does not forward the request. */
+export function withLocalAgent(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
+  const given = Object.keys(CLIENT_FLAGS).filter((name) => context.flags.has(name))
+  const flags = new Flags(new Map(given.map((name) => [name, context.flags.list(name)])))
+  return withAgent({ ...context, flags }, run)
+}

@@ -1,0 +1,105 @@
+/**
+ * Renders observed traffic as tables, and says which traffic is missing.
+ */
+import { splitQualifiedName } from '#base'
+import type { TrafficCoverage, TrafficFigures, TrafficSummary } from '#codec'
+import { columns } from '../columns.ts'
+import { humanDuration } from '../human-duration.ts'
+
+const EMPTY_CELL = '-'
+const MAX_NAMES_SHOWN = 20
+const FIGURE_TITLES = ['Req/s', 'Success', 'P50', 'P95', 'P99', 'Denied', 'Open', 'Failed', 'Sent/s', 'Received/s']
+const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB']
+
+/** Spells a qualified name as the commands accept it: `shop/api`. */
+export function displayName(qualified: string): string {
+  const { namespace, name } = splitQualifiedName(qualified)
+  return name === qualified ? name : `${namespace}/${name}`
+}
+
+export const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
+
+export const periodText = (startMs: number, endMs: number): string =>
+  `${timeText(startMs)} to ${timeText(endMs)} (${humanDuration((endMs - startMs) / 1_000)})`
+
+const threeDigits = (value: number): string => String(value >= 100 ? Math.round(value) : Number(value.toPrecision(3)))
+
+function latencyText(ms: number | null): string {
+  if (ms === null) return EMPTY_CELL
+  return ms >= 1_000 ? `${threeDigits(ms / 1_000)}s` : `${threeDigits(ms)}ms`
+}
+
+function bytesText(bytes: number): string {
+  if (bytes === 0) return EMPTY_CELL
+  const unit = Math.min(Math.max(Math.floor(Math.log10(bytes) / 3), 0), BYTE_UNITS.length - 1)
+  return `${threeDigits(bytes / 1_000 ** unit)}${BYTE_UNITS[unit]}`
+}
+
+/** Rounds down, so that 100% means that no request failed. */
+const successText = (rate: number | null): string =>
+  rate === null ? EMPTY_CELL : `${Math.floor(rate * 10_000 + 1e-6) / 100}%`
+
+function figureCells(figures: TrafficFigures, seconds: number): readonly string[] {
+  return [
+    figures.Requests === 0 ? EMPTY_CELL : threeDigits(figures.RequestsPerSecond),
+    successText(figures.SuccessRate),
+    ...[figures.P50Ms, figures.P95Ms, figures.P99Ms].map(latencyText),
+    ...[figures.Denied, figures.OpenConnections, figures.FailedConnections].map(String),
+    ...[figures.BytesSent, figures.BytesReceived].map((bytes) => bytesText(bytes / seconds)),
+  ]
+}
+
+/** Says why a datacenter's calls are missing, completely or in part. */
+export function coverageGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
+  const silent = (SilentServices ?? []).map(displayName)
+  const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
+  const share = Status === 'partial' ? 'some calls' : 'the calls'
+  return [
+    ...(Status === 'ok' ? [] : [`${Status}${Detail === '' ? '' : ` (${Detail})`}, so ${share} from there are missing`]),
+    ...(IsTruncated ? ['a limit was reached, so some calls are missing'] : []),
+    ...(silent.length === 0
+      ? []
+      : [
+          `calls are missing from services with a proxy that does not report: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
+        ]),
+  ].map((text) => `${Datacenter}: ${text}`)
+}
+
+/** Names the datacenters that began to collect during the period. */
+export const lateStarts = ({ Datacenters, StartMs }: TrafficSummary): string[] =>
+  (Datacenters ?? [])
+    .filter(({ SinceMs }) => SinceMs > StartMs)
+    .map(
+      ({ Datacenter, SinceMs }) =>
+        `${Datacenter}: calls before ${timeText(SinceMs)} may be missing, because a server started to collect then`,
+    )
+
+export function trafficText(summary: TrafficSummary, view: 'services' | 'edges'): string {
+  const { StartMs, EndMs } = summary
+  const seconds = Math.max((EndMs - StartMs) / 1_000, 1)
+  const titles = view === 'edges' ? ['Source', 'From', 'Destination', 'To'] : ['Service', 'Datacenter']
+  const rows =
+    view === 'edges'
+      ? (summary.Edges ?? []).map((edge) => [
+          edge.Source === '' ? '(hidden)' : displayName(edge.Source),
+          edge.SourceDatacenter || EMPTY_CELL,
+          displayName(edge.Destination),
+          edge.DestinationDatacenter || EMPTY_CELL,
+          ...figureCells(edge.Figures, seconds),
+        ])
+      : (summary.Services ?? []).map(({ Service, Datacenter, Figures }) => [
+          displayName(Service),
+          Datacenter || EMPTY_CELL,
+          ...figureCells(Figures, seconds),
+        ])
+  // Sorting by name keeps each row in its place under -watch.
+  const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
+  rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
+  const period = periodText(StartMs, EndMs)
+  const table =
+    rows.length === 0
+      ? `No calls from ${period}.`
+      : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
+  const notes = [...(summary.Datacenters ?? []).flatMap(coverageGaps), ...lateStarts(summary)]
+  return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
+}

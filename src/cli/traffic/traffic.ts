@@ -1,0 +1,108 @@
+/**
+ * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, by service or by edge.
+ */
+import { escapeControlCharacters, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
+import { TRAFFIC } from '#client'
+import { goJson, TrafficSummary } from '#codec'
+import type { Command, CommandContext, Flags } from '../command.ts'
+import { cliError } from '../errors.ts'
+import { namespaceOf } from '../namespaces.ts'
+import { writeChunk } from '../output.ts'
+import { SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from './source.ts'
+import { trafficText } from './text.ts'
+
+const JSON_INDENT = '    '
+/** Proxies report at this interval. */
+const DEFAULT_INTERVAL_MS = 5_000
+const MIN_INTERVAL_MS = 1_000
+const MAX_INTERVAL_MS = 3_600_000
+const CLEAR_SCREEN = '\u001b[H\u001b[2J'
+
+/** Returns the route's parameters, which have the names of the flags. @throws ARGUMENTS, FLAG_VALUE */
+function queryOf(flags: Flags): Readonly<Record<string, string>> {
+  const namespace = namespaceOf(flags)
+  const given = flags.string('service') ?? ''
+  const [, prefix = '', name = ''] = /^([^/]+)\/([^/]+)$/.exec(given) ?? []
+  const service = isNamespaceName(prefix)
+    ? qualifiedName(prefix.toLowerCase(), name)
+    : given && qualifiedName(namespace ?? '', given)
+  // A qualified name already selects its namespace.
+  const scope = service === '' ? { namespace } : { service }
+  const query = { window: windowOf(flags, '1m'), ...scope, datacenter: flags.string('datacenter') }
+  return Object.fromEntries(Object.entries(query).flatMap(([key, value]) => (value ? [[key, value]] : [])))
+}
+
+function intervalOf(flags: Flags): number {
+  const intervalMs = flags.durationMs('interval') ?? DEFAULT_INTERVAL_MS
+  if (intervalMs >= MIN_INTERVAL_MS && intervalMs <= MAX_INTERVAL_MS) return intervalMs
+  const value = flags.string('interval') ?? ''
+  throw cliError('FLAG_VALUE', { flag: 'interval', value, wanted: 'a duration from 1s to 1h' })
+}
+
+/** Prints a result at each interval until Ctrl-C. Only a failure of the first query ends the command. */
+async function watch(
+  { stdout, signal, warn }: CommandContext,
+  intervalMs: number,
+  next: () => Promise<string>,
+): Promise<void> {
+  await writeChunk(stdout, await next(), signal)
+  try {
+    for (;;) {
+      await sleep(systemClock, intervalMs, signal)
+      const text = await next().catch((error: unknown) => {
+        signal.throwIfAborted()
+        warn(messageOf(error))
+      })
+      if (text !== undefined) await writeChunk(stdout, text, signal)
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+}
+
+export const command: Command = {
+  name: 'traffic',
+  help: `Shows the calls that each service received in all datacenters: requests per second, the share that succeeded, latency
+percentiles, denied calls, open and failed connections, and bytes per second. Lines below the table name the datacenters and services
+whose calls are missing. A token sees only the services that it may read.`,
+  flags: {
+    ...SOURCE_FLAGS,
+    edges: { kind: 'bool', help: 'Show one row for each caller and callee' },
+    service: { kind: 'string', value: 'name', help: 'Show only this service, or the edges from and to it' },
+    namespace: { kind: 'string', value: 'name', help: 'Show only this namespace, or the edges from and to it' },
+    datacenter: { kind: 'string', value: 'name', help: 'Show only this datacenter, or the edges from and to it' },
+    window: { kind: 'string', value: 'duration', help: 'Period to show, from 5s to 1h (default: 1m)' },
+    watch: { kind: 'bool', help: 'Refresh until interrupted' },
+    interval: { kind: 'string', value: 'duration', help: 'Time between the refreshes of -watch (default: 5s)' },
+    format: {
+      kind: 'string',
+      value: 'pretty or json',
+      help: 'Output format (default: pretty). JSON has both services and edges, on one line per refresh with -watch',
+    },
+  },
+  async run(context) {
+    const { flags, stdout, print } = context
+    const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+    const [query, intervalMs] = [queryOf(flags), intervalOf(flags)]
+    const pretty = (summary: TrafficSummary) =>
+      escapeControlCharacters(trafficText(summary, flags.bool('edges') ? 'edges' : 'services'))
+    const frame = (summary: TrafficSummary) => {
+      if (isJson) return `${goJson(TrafficSummary.toJson(summary))}\n`
+      return 'isTTY' in stdout && stdout.isTTY ? `${CLEAR_SCREEN}${pretty(summary)}\n` : `${pretty(summary)}\n\n`
+    }
+    const show = async (read: () => Promise<TrafficSummary>) => {
+      if (flags.bool('watch')) await watch(context, intervalMs, async () => frame(await read()))
+      else if (isJson) print(goJson(TrafficSummary.toJson(await read()), { indent: JSON_INDENT }))
+      else print(pretty(await read()))
+      return 0
+    }
+    const cluster = await selectedCluster(context)
+    if (cluster === undefined)
+      return withLocalAgent(context, (agent) => show(() => agent.get('Error querying traffic', TRAFFIC, query)))
+    const { runInServer } = await import('#kubernetes')
+    const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
+    return show(async () =>
+      TrafficSummary.fromJson(await runInServer(words, flags.string('release'), cluster), '', { unknownKeys: 'skip' }),
+    )
+  },
+}

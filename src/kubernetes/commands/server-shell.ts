@@ -1,0 +1,48 @@
+/**
+ * Runs the `hanse` commands that print JSON in a ready server pod of a release.
+ */
+import { isReady, type Pod } from '../api/resources.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+import { kubernetesError } from '../errors.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { listObjects } from './mesh-pods.ts'
+import { installedRelease } from './releases.ts'
+import { execInServer } from './server-exec.ts'
+import { shellWord } from './waiting-pods.ts'
+
+async function readyServer(settings: ControllerSettings, tools: ClusterTools): Promise<Pod> {
+  const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
+  const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isReady)
+  if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
+  return server
+}
+
+/** Returns a function that runs a command in a ready server pod and parses its JSON output. */
+export async function serverShell(settings: ControllerSettings, tools: ClusterTools) {
+  const server = await readyServer(settings, tools)
+  return async (command: string): Promise<unknown> => {
+    const answer = await execInServer(command, { settings, server }, tools)
+    if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
+    return JSON.parse(answer)
+  }
+}
+
+/**
+ * Runs `hanse` with these arguments in a server pod, and parses its JSON output.
+ *
+ * @param release - may be undefined if the namespace has only one
+ * @throws RELEASE_UNKNOWN, SERVERS_NOT_READY, SERVER_COMMAND_FAILED, TOOL_FAILED, TOOL_MISSING
+ */
+export async function runInServer(
+  words: readonly string[],
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<unknown> {
+  const settings = await installedRelease(release, tools)
+  const server = await readyServer(settings, tools)
+  const command = ['hanse', ...words.map(shellWord)].join(' ')
+  const answer = await execInServer(command, { settings, server }, tools)
+  if (typeof answer === 'string') return JSON.parse(answer)
+  const hint = answer.text.startsWith('Unknown command') ? 'upgrade the servers' : (answer.hint ?? '')
+  throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: server.metadata.name, reason: answer.text, hint })
+}

@@ -1,0 +1,241 @@
+/**
+ * Turns suggested intentions into ServiceIntentions resources for one cluster: the inverse of desired-entries.ts. No I/O.
+ */
+import { createHash } from 'node:crypto'
+import { stringify } from 'yaml'
+import { DEFAULT_NAMESPACE, foldCase, qualifiedName, splitQualifiedName, wildcardNamespace } from '#base'
+import { JwtRequirement, type KubernetesService, type ServiceIntentions, SourceIntention } from '#codec'
+import { ALIAS_SOURCE_DESCRIPTION, type SuggestedEntry } from '#mesh'
+import { kubernetesError } from '../errors.ts'
+import { specName } from './crd-manifests.ts'
+import {
+  CUSTOM_RESOURCES,
+  type CustomObject,
+  DATACENTER_META,
+  GROUP,
+  KUBERNETES_SOURCE,
+  SOURCE_META,
+} from './custom-resources.ts'
+import { desiredEntries, RESOURCE_META, resourceKey } from './desired-entries.ts'
+import { impliedNamespace, isIntentions, namespaceOf, qualifiedReference } from './namespace-rules.ts'
+import { isReservedName, type Naming } from './naming.ts'
+import { isSpec, referenceIn, type Spec } from './service-references.ts'
+
+/** What the Kubernetes API adds to the servers' knowledge. */
+export interface ClusterIntentions {
+  readonly naming: Naming
+  /** All ServiceIntentions resources. */
+  readonly objects: readonly CustomObject[]
+}
+
+/** The cluster in which the resources will be applied. */
+export interface TargetCluster {
+  readonly datacenter: string
+  readonly releaseNamespace: string
+  readonly services: readonly KubernetesService[]
+  /** The stored entries of all destinations. */
+  readonly entries: readonly ServiceIntentions[]
+  readonly known: ClusterIntentions | undefined
+}
+
+/** The result of `suggestedResources()`. */
+export interface SuggestedResources {
+  readonly resources: readonly CustomObject[]
+  readonly warnings: readonly string[]
+}
+
+const KIND = CUSTOM_RESOURCES.find(isIntentions)!
+const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
+const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
+/** Source fields that the servers fill in. */
+const COMPUTED = /^(?:Legacy.*|Precedence|Type)$/
+
+/** Returns the datacenter whose cluster has the entry's resource, or undefined if no resource manages the entry. */
+export const managingDatacenter = (entry: ServiceIntentions | undefined, local: string): string | undefined =>
+  entry?.Meta?.[SOURCE_META] === KUBERNETES_SOURCE ? (entry.Meta[DATACENTER_META] ?? local) : undefined
+
+/** Respells the keys of an entry's JSON as the CRD does. Intentions have no maps, so every key is a field. */
+function inSpecCase(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(inSpecCase)
+  if (!isSpec(value)) return value
+  const fields = Object.entries(value).filter(([key, inside]) => !COMPUTED.test(key) && inside !== null)
+  return Object.fromEntries(fields.map(([key, inside]) => [specName(key), inSpecCase(inside)]))
+}
+
+/**
+ * Without the Kubernetes API, the mode is inferred. A cluster that shows no sign of qualified names gets whole names in
+ * the `default` namespace, which mean the same in both modes.
+ *
+ * @throws NAMES_MIGRATING
+ */
+function usesQualifiedNames({ known, entries, services, datacenter }: TargetCluster): boolean {
+  const own = entries.filter((entry) => managingDatacenter(entry, datacenter) === datacenter)
+  const isMigrating = known
+    ? known.naming.mode === 'prepare' || known.naming.mode === 'switch'
+    : own.some(({ Sources }) => Sources?.some((each) => each?.Description === ALIAS_SOURCE_DESCRIPTION))
+  if (isMigrating) throw kubernetesError('NAMES_MIGRATING', {})
+  if (known) return known.naming.mode === 'qualified'
+  return (
+    own.some(({ Meta }) => Meta?.[RESOURCE_META] !== undefined) ||
+    services.some(({ Namespace, Service }) => Service.startsWith(`${Namespace}_`))
+  )
+}
+
+class ResourceWriter {
+  readonly warnings: string[] = []
+  readonly #cluster: TargetCluster
+  readonly #isQualified: boolean
+  /** The existing resources by the case-folded name of their entry. Of duplicates, the controller uses the oldest. */
+  readonly #objects = new Map<string, CustomObject>()
+  /** The `namespace/name` of every resource, existing or suggested. */
+  readonly #taken: Set<string>
+
+  constructor(cluster: TargetCluster) {
+    const { known, entries, datacenter } = cluster
+    this.#cluster = cluster
+    this.#isQualified = usesQualifiedNames(cluster)
+    const objects = known?.objects ?? []
+    const age = ({ metadata }: CustomObject) => metadata.creationTimestamp ?? ''
+    for (const object of objects.toSorted((a, b) => age(b).localeCompare(age(a)))) {
+      const desired = known ? desiredEntries({ kind: KIND, object }, datacenter, known.naming).entries : []
+      for (const { name } of desired) this.#objects.set(foldCase(name), object)
+    }
+    this.#taken = new Set([
+      ...objects.map((object) => resourceKey({ object })),
+      ...entries.flatMap(({ Meta }) => Meta?.[RESOURCE_META] ?? []),
+    ])
+  }
+
+  /** Returns no resource if the change must be made in another cluster. */
+  resourcesFor(suggested: SuggestedEntry): CustomObject[] {
+    const { before, entry } = suggested
+    const { datacenter, known } = this.#cluster
+    const owner = managingDatacenter(before, datacenter)
+    if (owner !== undefined && owner !== datacenter) {
+      this.warnings.push(
+        `the output omits ${entry.Name}, whose ServiceIntentions resource is in the cluster of ${owner}: run this command for that cluster too`,
+      )
+      return []
+    }
+    const existing = this.#objects.get(foldCase(entry.Name))
+    if (known && existing && (owner !== undefined || before === undefined))
+      return this.#amended(existing, suggested, known.naming)
+    const [namespace, name] =
+      (existing ? resourceKey({ object: existing }) : before?.Meta?.[RESOURCE_META])?.split('/') ?? []
+    const place = namespace && name ? { name, namespace } : this.#newPlace(entry.Name)
+    if (owner !== undefined && !name && !known) {
+      this.warnings.push(
+        `the servers do not know the name of the existing ServiceIntentions resource for ${entry.Name}; the output assumes ${place.namespace}/${place.name}: pass -context to look it up`,
+      )
+    }
+    // The controller does not overwrite an entry that was written through the API, unless the resource adopts it.
+    const adoption = before && owner === undefined ? { annotations: { [MIGRATE_ANNOTATION]: 'true' } } : {}
+    return [resourceOf({ ...place, ...adoption }, this.#specOf(entry, place.namespace))]
+  }
+
+  #reference(qualified: string): { readonly name: string; readonly namespace: string } {
+    if (qualified === '*') return { name: '*', namespace: '*' }
+    if (!this.#isQualified) return { name: qualified, namespace: DEFAULT_NAMESPACE }
+    const namespace = wildcardNamespace(qualified)
+    const split = splitQualifiedName(qualified)
+    if (namespace !== undefined) return { name: '*', namespace }
+    // The controller lowers the case of a namespace, and a certificate has the name as it was registered.
+    return qualifiedName(split.namespace.toLowerCase(), split.name) === qualified
+      ? split
+      : { name: qualified, namespace: DEFAULT_NAMESPACE }
+  }
+
+  /** @param implied - the namespace that the source has if it names none */
+  #sourceOf(source: SourceIntention, implied: string): Spec {
+    const { name, namespace } = this.#reference(source.Name)
+    const json = inSpecCase(SourceIntention.toJson(source))
+    const isImplied = namespace === implied || (name === '*' && source.Peer !== '')
+    const { name: _, ...rest } = isSpec(json) ? json : {}
+    return { name, ...(isImplied ? {} : { namespace }), ...rest }
+  }
+
+  #specOf({ Name, Sources, JWT }: ServiceIntentions, own: string): Spec {
+    const { name, namespace } = this.#reference(Name)
+    const isImplied = namespace === own || (!this.#isQualified && own !== this.#cluster.releaseNamespace)
+    return {
+      destination: { name, ...(isImplied ? {} : { namespace }) },
+      sources: (Sources ?? []).flatMap((source) => (source ? [this.#sourceOf(source, namespace)] : [])),
+      ...(JWT ? { jwt: inSpecCase(JwtRequirement.toJson(JWT)) } : {}),
+    }
+  }
+
+  /**
+   * A new resource goes next to its Service. The release's namespace takes the others: it always exists, and may
+   * configure any service.
+   */
+  #newPlace(destination: string): { readonly name: string; readonly namespace: string } {
+    const { services, releaseNamespace, known } = this.#cluster
+    const reference = this.#reference(destination)
+    const beside = services.find(({ Service, Namespace }) =>
+      this.#isQualified ? Namespace === reference.namespace : foldCase(Service) === foldCase(destination),
+    )
+    const isForTenant = !reference.name.includes('_') && !(known && isReservedName(destination, known.naming))
+    const namespace = beside && isForTenant ? beside.Namespace : releaseNamespace
+    const wanted = namespace === reference.namespace ? reference.name : destination
+    const plain = wanted
+      .toLowerCase()
+      .replace(/[^a-z0-9]+/g, '-')
+      .slice(0, 200)
+      .replace(/^-|-$/g, '')
+    const hash = createHash('sha256').update(destination).digest('hex').slice(0, 8)
+    const name = plain === '' || this.#taken.has(`${namespace}/${plain}`) ? `${plain || 'service'}-${hash}` : plain
+    this.#taken.add(`${namespace}/${name}`)
+    return { name, namespace }
+  }
+
+  /** Keeps the resource as its author wrote it. `kubectl apply` would remove labels and annotations that are left out. */
+  #amended(object: CustomObject, { changes }: SuggestedEntry, naming: Naming): CustomObject[] {
+    const { metadata, spec = {} } = object
+    const resource = { kind: KIND, object }
+    const { rejection } = desiredEntries(resource, this.#cluster.datacenter, naming)
+    if (rejection !== undefined) {
+      this.warnings.push(
+        `the output omits the invalid ServiceIntentions resource ${resourceKey(resource)}: ${rejection}`,
+      )
+      return []
+    }
+    const sources = (Array.isArray(spec['sources']) ? spec['sources'] : []).filter(isSpec)
+    const keyOf = (...parts: readonly unknown[]) => foldCase(JSON.stringify(parts))
+    const keys = sources.map((source) => {
+      const reference = referenceIn(source, 'name', '')
+      const name = this.#isQualified ? qualifiedReference(reference, resource, naming) : reference.name
+      return keyOf(name, source['datacenter'] ?? '', source['peer'] ?? '')
+    })
+    const implied = this.#isQualified ? impliedNamespace(resource) : DEFAULT_NAMESPACE
+    for (const { source } of changes) {
+      const index = keys.indexOf(keyOf(source.Name, source.Datacenter, ''))
+      sources[index < 0 ? sources.length : index] = this.#sourceOf(source, implied)
+    }
+    const { [LAST_APPLIED_ANNOTATION]: _, ...annotations } = metadata.annotations ?? {}
+    const kept = {
+      ...(metadata.labels ? { labels: metadata.labels } : {}),
+      ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
+    }
+    return [resourceOf({ name: metadata.name, namespace: namespaceOf(object), ...kept }, { ...spec, sources })]
+  }
+}
+
+const resourceOf = (metadata: CustomObject['metadata'], spec: Spec): CustomObject => ({
+  apiVersion: `${KIND.group}/${KIND.version}`,
+  kind: KIND.kind,
+  metadata,
+  spec,
+})
+
+/**
+ * Returns the resources to apply in one cluster, and what they do not cover.
+ * @throws NAMES_MIGRATING
+ */
+export function suggestedResources(entries: readonly SuggestedEntry[], cluster: TargetCluster): SuggestedResources {
+  const writer = new ResourceWriter(cluster)
+  return { resources: entries.flatMap((entry) => writer.resourcesFor(entry)), warnings: writer.warnings }
+}
+
+/** Renders resources for kubectl, which reads YAML 1.1 and would take a service named `no` for a boolean. */
+export const resourcesYaml = (resources: readonly CustomObject[]): string =>
+  resources.map((each) => stringify(each, { version: '1.1', aliasDuplicateObjects: false, lineWidth: 0 })).join('---\n')

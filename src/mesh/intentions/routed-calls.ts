@@ -1,0 +1,112 @@
+/**
+ * Infers the intentions that a call needs besides the one for the service that answered it.
+ *
+ * Proxies report the service that answered. A transparent proxy, however, has a route only to the services that
+ * intentions allow it to call, so it also needs an intention for the service that the application dialed. And the next
+ * call may end at another target of the same split or failover.
+ */
+import { DEFAULT_NAMESPACE, foldCase, splitQualifiedName } from '#base'
+import type { ConfigEntry, KubernetesRoute } from '#codec'
+
+/** A service in one datacenter. */
+export interface Caller {
+  readonly name: string
+  readonly datacenter: string
+}
+
+/** The Gateway API routes of one datacenter. */
+export interface DatacenterRoutes {
+  readonly datacenter: string
+  readonly routes: readonly KubernetesRoute[]
+}
+
+/** A service that a caller may have dialed, or at which its next call may end. */
+export interface RelatedService {
+  readonly name: string
+  readonly reason: 'dialed' | 'alternative'
+}
+
+interface Link {
+  readonly from: string
+  readonly to: string
+  /** Whether only matching requests take the link. Otherwise weights or health decide, so any call can take it. */
+  readonly isConditional: boolean
+  readonly appliesTo?: (caller: Caller) => boolean
+}
+
+/** Starts the name of a node that stands for a rule of a route. No service name contains it. */
+const RULE_PREFIX = '\0'
+
+function entryLinks(entry: ConfigEntry): Link[] {
+  const links = (from: string, targets: readonly (string | undefined)[], isConditional: boolean) =>
+    targets.flatMap((to) => (to ? [{ from, to, isConditional }] : []))
+  if (entry.Kind === 'service-router') {
+    const targets = (entry.Routes ?? []).map(({ Destination }) => Destination?.Service)
+    return links(entry.Name, targets, true)
+  }
+  if (entry.Kind === 'service-splitter') {
+    const targets = (entry.Splits ?? []).map(({ Service, Weight }) => (Weight > 0 ? Service : ''))
+    return links(entry.Name, targets, false)
+  }
+  if (entry.Kind !== 'service-resolver') return []
+  const failovers = Object.values(entry.Failover ?? {}).flatMap((each) => [each, ...(each.Targets ?? [])])
+  const targets = [entry.Redirect, ...failovers].map((each) => each?.Service)
+  return links(entry.Name, targets, false)
+}
+
+/** A flat name does not show the caller's namespace, so any consumer route may apply to it. */
+const mayBeIn = (name: string, namespace: string): boolean =>
+  namespace === '' || [DEFAULT_NAMESPACE, namespace].includes(splitQualifiedName(name).namespace)
+
+function routeLinks({ ID, Services, Gateways, Rules }: KubernetesRoute, datacenter: string): Link[] {
+  const ofParent = (namespace: string) => (caller: Caller) =>
+    caller.datacenter === datacenter && mayBeIn(caller.name, namespace)
+  const usesRoute = (caller: Caller) =>
+    (Services ?? []).some(({ CallerNamespace }) => ofParent(CallerNamespace)(caller)) ||
+    (caller.datacenter === datacenter && (Gateways ?? []).some(({ Gateway }) => Gateway === caller.name))
+  return (Rules ?? []).flatMap(({ Backends, Filters }, index) => {
+    const rule = `${RULE_PREFIX}${datacenter}/${ID}/${index}`
+    const backends = (Backends ?? []).filter(({ Weight }) => Weight > 0)
+    const mirrors = [Filters, ...backends.map((each) => each.Filters)].flatMap(({ Mirrors }) => Mirrors ?? [])
+    return [
+      ...(Services ?? []).map(({ Service, CallerNamespace }) => ({
+        ...{ from: Service, to: rule },
+        ...{ isConditional: true, appliesTo: ofParent(CallerNamespace) },
+      })),
+      ...[...backends, ...mirrors]
+        .filter(({ Target }) => Target.Service !== '')
+        .map(({ Target }) => ({ from: rule, to: Target.Service, isConditional: false, appliesTo: usesRoute })),
+    ]
+  })
+}
+
+/** Returns the names that can be reached from `start`, including those, by their case-folded form. */
+function closure(start: Iterable<string>, next: (key: string) => readonly string[]): Map<string, string> {
+  const found = new Map([...start].map((name) => [foldCase(name), name]))
+  for (const key of found.keys())
+    for (const name of next(key)) if (!found.has(foldCase(name))) found.set(foldCase(name), name)
+  return found
+}
+
+/** Returns a function that lists the other services that a caller of `callee` needs to be allowed to call. */
+export function relatedServicesLookup(
+  entries: readonly ConfigEntry[],
+  routes: readonly DatacenterRoutes[],
+): (caller: Caller, callee: string) => readonly RelatedService[] {
+  const links = [
+    ...entries.flatMap(entryLinks),
+    ...routes.flatMap((each) => each.routes.flatMap((route) => routeLinks(route, each.datacenter))),
+  ]
+  const incoming = Map.groupBy(links, ({ to }) => foldCase(to))
+  const outgoing = Map.groupBy(links, ({ from }) => foldCase(from))
+  return (caller, callee) => {
+    const usable = (found: readonly Link[] = []) => found.filter(({ appliesTo }) => appliesTo?.(caller) ?? true)
+    const automatic = (found?: readonly Link[]) => usable(found).filter(({ isConditional }) => !isConditional)
+    const dialed = closure([callee], (key) => usable(incoming.get(key)).map(({ from }) => from))
+    const splits = closure([callee], (key) => automatic(incoming.get(key)).map(({ from }) => from))
+    const targets = closure(splits.values(), (key) => automatic(outgoing.get(key)).map(({ to }) => to))
+    return [...new Map([...targets, ...dialed])]
+      .filter(([key]) => key !== foldCase(callee) && !key.startsWith(RULE_PREFIX))
+      .map(([key, name]) => ({ name, reason: dialed.has(key) ? 'dialed' : 'alternative' }))
+  }
+}

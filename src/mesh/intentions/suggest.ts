@@ -1,0 +1,236 @@
+/**
+ * Computes the intentions that keep observed calls working once the default is deny and no intention allows `*` to call
+ * `*`. A call gets a suggestion only if it is allowed now, so a suggestion never overrides a deny.
+ */
+import { coveringNames, coversName, foldCase, isWildcardName } from '#base'
+import {
+  type ConfigEntry,
+  HttpPermission,
+  type Intention,
+  IntentionPermission,
+  ServiceIntentions,
+  SourceIntention,
+  type TrafficCoverage,
+  type TrafficEdge,
+  type TrafficFigures,
+} from '#codec'
+import { ALIAS_SOURCE_DESCRIPTION } from '../proxy-config/intention-rules.ts'
+import { type Caller, type DatacenterRoutes, type RelatedService, relatedServicesLookup } from './routed-calls.ts'
+import { byPrecedence, evaluateIntentions, intentionsOf, isSameSource } from './view.ts'
+
+export interface SuggestionInputs {
+  /** The same edge may appear once for each observed period. */
+  readonly edges: readonly TrafficEdge[]
+  readonly datacenters: readonly TrafficCoverage[]
+  /** The intentions, routers, splitters and resolvers. */
+  readonly entries: readonly ConfigEntry[]
+  readonly routes: readonly DatacenterRoutes[]
+  /** Whether to leave out the calls that routing rules imply. */
+  readonly observedOnly: boolean
+}
+
+/** A call that was observed, or that routing rules imply. */
+export interface NeededCall {
+  readonly caller: Caller
+  readonly destination: string
+  /** The datacenter whose default policy applies. */
+  readonly datacenter: string
+  readonly reason: 'observed' | RelatedService['reason']
+  /** The destination of the observed call. */
+  readonly observed: string
+}
+
+/** A source to add to an entry, or to replace the one with the same name and datacenter. */
+export interface SuggestedSource {
+  readonly source: SourceIntention
+  readonly call: NeededCall
+}
+
+/** The change to the intentions of one destination. */
+export interface SuggestedEntry {
+  readonly before: ServiceIntentions | undefined
+  /** The whole entry, with its existing sources. */
+  readonly entry: ServiceIntentions
+  readonly changes: readonly SuggestedSource[]
+}
+
+/** The result of `suggestIntentions()`. */
+export interface IntentionSuggestion {
+  readonly entries: readonly SuggestedEntry[]
+  /** Observed calls that get no suggestion, because they were denied or are denied now. */
+  readonly denied: readonly NeededCall[]
+  /** Calls whose JWT requirement changes, because that requirement belongs to a whole entry. */
+  readonly jwtChanges: readonly NeededCall[]
+  /** The intentions that deny nothing, and that none of the calls needs. */
+  readonly unused: readonly Intention[]
+  /** The intentions that allow `*` to call `*`. */
+  readonly allowAll: readonly Intention[]
+}
+
+const ALLOW_ANY_REQUEST = IntentionPermission.of({ Action: 'allow', HTTP: HttpPermission.of({ PathPrefix: '/' }) })
+
+const allowsAll = ({ SourceName, SourcePeer, DestinationName, Action }: Intention): boolean =>
+  SourceName === '*' && SourcePeer === '' && DestinationName === '*' && Action === 'allow'
+
+const permissionsOf = (intention: Intention | undefined) =>
+  (intention?.Permissions ?? []).filter((each) => each !== null)
+
+/** Deleting an intention that denies something could grant access, so it never counts as unused. */
+const onlyGrants = (intention: Intention): boolean =>
+  [intention, ...permissionsOf(intention)].every(({ Action }) => Action !== 'deny')
+
+const matchesAnyRequest = ({ HTTP }: IntentionPermission): boolean =>
+  HTTP === null || (HTTP.PathPrefix === '/' && !HTTP.Header?.length && !HTTP.Methods?.length)
+
+/** The caller also counts a denied call, as a request or as a connection. */
+const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections }: TrafficFigures): boolean =>
+  Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections === 0)
+
+const keyOf = ({ caller, destination, datacenter }: NeededCall): string =>
+  foldCase(JSON.stringify([caller.name, caller.datacenter, destination, datacenter]))
+
+const distinct = (calls: readonly NeededCall[]): NeededCall[] =>
+  [...Map.groupBy(calls, keyOf)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
+
+/** The stored intentions, and what they decide now and after the switch to default-deny. */
+class Policy {
+  readonly entries: ReadonlyMap<string, ServiceIntentions>
+  readonly #intentions: ReadonlyMap<string, readonly Intention[]>
+  readonly #datacenters: readonly TrafficCoverage[]
+
+  constructor({ entries, datacenters }: SuggestionInputs) {
+    const own = entries.filter((entry) => entry.Kind === 'service-intentions')
+    this.entries = new Map(own.map((entry) => [foldCase(entry.Name), entry]))
+    this.#intentions = new Map(own.map((entry) => [foldCase(entry.Name), intentionsOf(entry)]))
+    this.#datacenters = datacenters.filter(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy !== '')
+  }
+
+  all(): Intention[] {
+    return [...this.#intentions.values()].flat().sort(byPrecedence)
+  }
+
+  /** Returns the intentions for this caller's name and this destination, whatever their source datacenter. */
+  matching({ caller, destination }: NeededCall): Intention[] {
+    return coveringNames(destination)
+      .flatMap((name) => this.#intentions.get(name) ?? [])
+      .filter(({ SourceName }) => coversName(SourceName, caller.name))
+  }
+
+  /** A datacenter that did not respond is assumed to have the local datacenter's default. */
+  allowsByDefault({ datacenter }: NeededCall): boolean {
+    const known =
+      this.#datacenters.find(({ Datacenter }) => Datacenter === datacenter) ??
+      this.#datacenters.find(({ IsLocal }) => IsLocal)
+    return known?.DefaultIntentionPolicy !== 'deny'
+  }
+
+  now(call: NeededCall, datacenter = call.caller.datacenter) {
+    const question = { source: call.caller.name, datacenter, allowsRequests: true }
+    return evaluateIntentions(this.matching(call), { ...question, defaultAllow: this.allowsByDefault(call) })
+  }
+}
+
+/** Whether a source for all datacenters would override a rule that restricts the caller in another one. */
+function differsElsewhere(call: NeededCall, current: Intention | undefined, policy: Policy): boolean {
+  const datacenters = new Set(['', ...policy.matching(call).map(({ SourceDatacenter }) => SourceDatacenter)])
+  return [...datacenters].some((datacenter) => {
+    const { intention } = policy.now(call, datacenter)
+    if (intention === current) return false
+    // Permissions that were written for one datacenter must not replace the decision for the others.
+    return permissionsOf(current).length > 0 || (intention !== undefined && intention.Action !== 'allow')
+  })
+}
+
+function descriptionOf({ reason, observed, destination }: NeededCall): string {
+  if (reason === 'observed') return ''
+  return reason === 'dialed'
+    ? `Inferred: ${destination} routes calls to ${observed}`
+    : `Inferred: calls to ${observed} can be split or fail over to ${destination}`
+}
+
+/** Returns the source that an allowed call needs, or undefined if the intention that allows it now is enough. */
+function sourceFor(call: NeededCall, current: Intention | undefined, policy: Policy): SourceIntention | undefined {
+  const { name: Name, datacenter } = call.caller
+  const permissions = permissionsOf(current)
+  if (current !== undefined && !allowsAll(current)) {
+    // The default policy decides on a request that matches no permission. A dialed service never sees the request.
+    const needsDefault = permissions.length > 0 && !permissions.some(matchesAnyRequest) && policy.allowsByDefault(call)
+    if (!needsDefault || call.reason === 'dialed') return undefined
+  }
+  const grant = permissions.length > 0 ? { Permissions: [...permissions, ALLOW_ANY_REQUEST] } : { Action: 'allow' }
+  const isOwn = current !== undefined && !isWildcardName(current.SourceName)
+  const Datacenter = isOwn ? current.SourceDatacenter : differsElsewhere(call, current, policy) ? datacenter : ''
+  return SourceIntention.of({
+    ...{ Name, Datacenter: Datacenter.toLowerCase(), Type: 'consul' },
+    ...{ Description: isOwn ? current.Description : descriptionOf(call), ...grant },
+  })
+}
+
+function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedSource[]) {
+  const replaces = ({ source }: SuggestedSource, other: SourceIntention) =>
+    isSameSource(other, { name: source.Name, datacenter: source.Datacenter })
+  const bySource = Map.groupBy(all, ({ source }) => foldCase(JSON.stringify([source.Name, source.Datacenter])))
+  const changes = [...bySource.values()].flatMap((same) => same.slice(0, 1))
+  const existing = (before?.Sources ?? []).filter((source) => source !== null)
+  const Sources = [
+    ...existing.map((source) => changes.find((change) => replaces(change, source))?.source ?? source),
+    ...changes.filter((change) => !existing.some((source) => replaces(change, source))).map(({ source }) => source),
+  ]
+  return { before, entry: { ...(before ?? ServiceIntentions.of({ Name: name })), Sources }, changes }
+}
+
+function observedCall({ Source, SourceDatacenter, Destination, DestinationDatacenter }: TrafficEdge): NeededCall {
+  const caller = { name: Source, datacenter: SourceDatacenter }
+  return {
+    caller,
+    destination: Destination,
+    datacenter: DestinationDatacenter,
+    reason: 'observed',
+    observed: Destination,
+  }
+}
+
+/** Compares observed traffic with the stored intentions. */
+export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion {
+  const policy = new Policy(inputs)
+  // A proxy names its peers, and a name with `*` would become a wildcard.
+  const edges = inputs.edges.filter(({ Source, Destination }) =>
+    [Source, Destination].every((name) => name !== '' && !name.includes('*')),
+  )
+  const passed = distinct(edges.filter(({ Figures }) => !isOnlyDenied(Figures)).map(observedCall))
+  const working = passed.filter((call) => policy.now(call).allowed)
+  const workingKeys = new Set(working.map(keyOf))
+  const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(keyOf(call)))
+
+  const relatedTo = relatedServicesLookup(inputs.entries, inputs.routes)
+  const pairOf = (call: NeededCall) => keyOf({ ...call, datacenter: '' })
+  const seen = new Set([...working, ...denied].map(pairOf))
+  const implied = working.flatMap((call) =>
+    relatedTo(call.caller, call.destination).map(({ name, reason }) => {
+      const datacenter = reason === 'dialed' ? call.caller.datacenter : call.datacenter
+      return { ...call, destination: name, reason, datacenter }
+    }),
+  )
+  const inferred = distinct(implied).filter((call) => !seen.has(pairOf(call)) && policy.now(call).allowed)
+
+  const used = new Set<Intention | undefined>()
+  const jwtChanges: NeededCall[] = []
+  const suggested: SuggestedSource[] = []
+  for (const call of [...working, ...inferred]) {
+    const { intention } = policy.now(call)
+    used.add(intention)
+    const source = call.reason !== 'observed' && inputs.observedOnly ? undefined : sourceFor(call, intention, policy)
+    if (source === undefined) continue
+    suggested.push({ source, call })
+    const jwt = policy.entries.get(foldCase(call.destination))?.JWT ?? intention?.JWT
+    if (jwt && call.reason !== 'dialed') jwtChanges.push(call)
+  }
+  const entries = [...Map.groupBy(suggested, ({ call }) => foldCase(call.destination))]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, changes]) => changedEntry(changes[0]?.call.destination ?? key, policy.entries.get(key), changes))
+  const all = policy.all()
+  const unused = all.filter(
+    (each) => !used.has(each) && !allowsAll(each) && onlyGrants(each) && each.Description !== ALIAS_SOURCE_DESCRIPTION,
+  )
+  return { entries, denied, jwtChanges, unused, allowAll: all.filter(allowsAll) }
+}
