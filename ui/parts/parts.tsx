@@ -97,7 +97,8 @@ export function QueryResult<T>({
   )
 }
 
-function Loading() {
+/** The placeholder for a result that has not arrived yet. */
+export function Loading() {
   return (
     <div class="loading" role="status">
       <span class="unseen">Loading</span>

@@ -39,23 +39,30 @@ export function Search({ label, choices }: { readonly label: string; readonly ch
         onInput={(event) => setParameter('search', event.currentTarget.value)}
       />
       {choices.map((choice) => (
-        <label key={choice.name}>
-          <span>{choice.label}</span>
-          <select
-            value={selectedValue(choice)}
-            onChange={({ currentTarget: { value } }) => {
-              setParameter(choice.name, value === Object.keys(choice.options)[0] ? '' : value)
-            }}
-          >
-            {Object.entries(choice.options).map(([value, text]) => (
-              <option key={value} value={value}>
-                {text}
-              </option>
-            ))}
-          </select>
-        </label>
+        <FilterSelect key={choice.name} filter={choice} />
       ))}
     </search>
+  )
+}
+
+/** A labeled menu of a filter's options. Its parent needs the class `search`. */
+export function FilterSelect({ filter }: { readonly filter: ListFilter }) {
+  return (
+    <label>
+      <span>{filter.label}</span>
+      <select
+        value={selectedValue(filter)}
+        onChange={({ currentTarget: { value } }) => {
+          setParameter(filter.name, value === Object.keys(filter.options)[0] ? '' : value)
+        }}
+      >
+        {Object.entries(filter.options).map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
   )
 }
 
