@@ -120,6 +120,8 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
   Service: string,
   Address: string,
   Passed: map(Passed),
+  /** Whether the bytes are those since the gateway's previous report, as Envoy counts them. */
+  IsDelta: bool,
   Token: string,
 })
 export type GatewayTrafficRequest = ReturnType<typeof GatewayTrafficRequest.of>

@@ -37,3 +37,12 @@ test('rates cover the time since the last report, sum all gateways, and ignore u
   traffic.measure()
   assert.equal(metrics.gauges.get('hanse.federation.connections;datacenter=dc2')?.value, 0)
 })
+
+test('the bytes of a delta report are all new', async () => {
+  const Passed = { dc2: { Connections: 1, BytesSent: 5_000, BytesReceived: 500 } }
+  const delta = GatewayTrafficRequest.of({ Service: 'mesh-gateway', Address: '10.0.0.3:8443', Passed, IsDelta: true })
+  traffic.report(delta)
+  await clock.advance(5_000)
+  traffic.report(delta)
+  assert.deepEqual(traffic.status.dc2, { Connections: 1, SentPerSecond: 1_000, ReceivedPerSecond: 100 })
+})

@@ -66,10 +66,10 @@ export class GatewayTraffic {
   }
 
   /**
-   * Records a gateway's report of its cumulative traffic counters. A counter that has decreased means that the gateway
+   * Records a gateway's report of its traffic counters. A cumulative counter that has decreased means that the gateway
    * has restarted.
    */
-  report({ Service, Address, Passed }: GatewayTrafficRequest): void {
+  report({ Service, Address, Passed, IsDelta }: GatewayTrafficRequest): void {
     const { clock, metrics, datacenters } = this.#dependencies
     const gateway = `${Service} ${Address}`.slice(0, MAX_KEY_LENGTH)
     const before = this.#reports.get(gateway)
@@ -80,7 +80,7 @@ export class GatewayTraffic {
     for (const datacenter of datacenters()) {
       const now = (Passed !== null && Object.hasOwn(Passed, datacenter) && Passed[datacenter]) || NO_TRAFFIC
       const last = before?.passed.get(datacenter) ?? NO_TRAFFIC
-      const since = (total: number, old: number) => (total >= old ? total - old : total)
+      const since = (total: number, old: number) => (total >= old && !IsDelta ? total - old : total)
       const [sent, received] = [since(now.BytesSent, last.BytesSent), since(now.BytesReceived, last.BytesReceived)]
       const perSecond = (bytes: number) => (seconds > 0 ? Math.round(bytes / seconds) : 0)
       passed.set(datacenter, now)
@@ -90,7 +90,7 @@ export class GatewayTraffic {
         ReceivedPerSecond: perSecond(received),
       })
       // Use a gateway's first report only as the baseline: the previous leader may already have counted that traffic.
-      if (before === undefined) continue
+      if (before === undefined && !IsDelta) continue
       metrics.count('hanse.federation.bytes_sent', sent, { datacenter })
       metrics.count('hanse.federation.bytes_received', received, { datacenter })
     }
