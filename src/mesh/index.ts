@@ -148,6 +148,7 @@ export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './p
 export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
 export {
+  clusterIpsOf,
   clusterSetRoutes,
   explicitServicePort,
   type ImplicitRoute,

@@ -22,6 +22,7 @@ export interface AuthorizedProxy extends ServiceInstance {
 
 const NONE: readonly never[] = []
 
+/** Adds the registrations that a sidecar lists as additional proxies. */
 export function withListedProxies(tx: ReadTx, proxy: ServiceInstance): RegisteredProxy {
   const ids = additionalProxyIds(proxy.service)?.slice(0, MAX_ADDITIONAL_PROXIES)
   return ids ? { ...proxy, listed: new Map(ids.map((id) => [id, tx.services.get(proxy.node.Node, id)])) } : proxy

@@ -1,0 +1,71 @@
+/**
+ * Tells which service a transparent proxy tried to reach at an address that intentions deny it. The proxy has no
+ * upstream for such a service, so it knows only the address.
+ */
+import { canonicalHost } from '#base'
+import { CLUSTER_SET_DOMAIN, checkIntention, clusterIpsOf, parseUpstreamId } from '#mesh'
+import type { ReadTx, State, StateReadResult } from '#state'
+import { entrySource } from '../config/entry-source.ts'
+import { clusterSetService } from './service-imports.ts'
+
+/** A service in one datacenter. */
+export interface AddressOwner {
+  readonly service: string
+  readonly datacenter: string
+}
+
+type Owners = ReadonlyMap<string, AddressOwner & { readonly isClusterIp: boolean }>
+
+function ownersOf(tx: ReadTx, here: string): Owners {
+  const owners = new Map<string, AddressOwner & { isClusterIp: boolean }>()
+  for (const record of tx.kubernetesServices.all()) {
+    // Without a virtual IP the service is not in the mesh, and no intention applies to it.
+    if (tx.virtualAddresses.get(record.Service) === undefined) continue
+    const owner = { service: record.Service, datacenter: here, isClusterIp: true }
+    for (const address of clusterIpsOf(record)) owners.set(address, owner)
+  }
+  for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
+    const { service, datacenter } = parseUpstreamId(Service, here)
+    const owner = { service, datacenter, isClusterIp: false }
+    for (const address of [Address, ...(Manual ?? [])]) owners.set(canonicalHost(address), owner)
+  }
+  return owners
+}
+
+/** Whether a service accepts plaintext, which is what a proxy sends to a ClusterIP without an upstream. */
+const isPermissive = ({ configEntries }: ReadTx, service: string): boolean =>
+  (configEntries.get('service-defaults', service)?.MutualTLSMode ||
+    configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
+
+/** A denied call to a ServiceImport reaches no datacenter. It is attributed to this one, or else to the first exporter. */
+function exporterOf(tx: ReadTx, here: string, service: string): string {
+  const exporters = (clusterSetService(tx, here, service)?.Exporters ?? []).map(({ Datacenter }) => Datacenter)
+  return exporters.includes(here) ? here : (exporters[0] ?? here)
+}
+
+/** Looks up the ClusterIPs, virtual IPs and ServiceImport addresses of one datacenter. */
+export class DeniedAddresses {
+  readonly #state: State
+  readonly #defaultAllow: boolean
+  #owners: StateReadResult<Owners> | undefined
+
+  constructor(state: State, defaultAllow: boolean) {
+    this.#state = state
+    this.#defaultAllow = defaultAllow
+  }
+
+  /** Returns the service at an address, if intentions deny `source` every call to it. */
+  deniedOwner(source: string, address: string): AddressOwner | undefined {
+    const here = this.#state.datacenter
+    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
+    const owner = this.#owners.value.get(canonicalHost(address))
+    if (!owner) return undefined
+    const { service, datacenter, isClusterIp } = owner
+    const question = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
+    return this.#state.read((tx) => {
+      if (checkIntention(entrySource(tx), { ...question, destination: service }).allowed) return undefined
+      if (isClusterIp && isPermissive(tx, service)) return undefined
+      return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
+    }).value
+  }
+}
