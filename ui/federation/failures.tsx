@@ -17,9 +17,15 @@ const MAX_NAMED = 5
 /** A service with failing checks, or a node with failing node-level checks. */
 interface Failing {
   readonly Service: string
+  /** The Kubernetes namespace, if the name is `<namespace>_<service>`. */
+  readonly Namespace?: string
+  /** Set for a sidecar that fails although its service instance does not. */
+  readonly SidecarOf?: string
   readonly Node: string
   readonly ChecksCritical: number
 }
+
+const labelOf = (name: string, namespace: string | undefined) => (namespace ? name.replace('_', '/') : name)
 
 /** Links to the failing services and nodes. Renders nothing if there are none. */
 export function Failures({ datacenters }: { readonly datacenters: readonly string[] }) {
@@ -38,12 +44,13 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
   const words = (
     <>
       {pluralize(count, 'failing check')}:{' '}
-      {found.slice(0, MAX_NAMED).map(({ Service, Node, datacenter }, index) => (
+      {found.slice(0, MAX_NAMED).map(({ Service, Namespace, SidecarOf, Node, datacenter }, index) => (
         <span key={`${datacenter} ${Service} ${Node}`}>
           {index > 0 && ', '}
           {Service === '' && 'node '}
+          {SidecarOf && 'the sidecar of '}
           <a href={Service === '' ? pathTo(datacenter, 'nodes', Node) : pathTo(datacenter, 'services', Service)}>
-            <bdi>{Service || Node}</bdi>
+            <bdi>{labelOf(SidecarOf || Service || Node, Namespace)}</bdi>
           </a>
           {datacenters.length > 1 && ` in ${datacenter}`}
         </span>

@@ -2,14 +2,16 @@
  * The node detail page, with tabs for health checks, service instances, round-trip times, lock sessions and metadata.
  */
 
+import { serviceLabel } from '../intentions/namespaces.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { InstanceName, isSyntheticNode, nodeLabel, podOf } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import type { Check, NodeServices } from '../server/responses.ts'
+import type { Check, NodeServices, RunningService } from '../server/responses.ts'
 import { hostPort } from '../services/instances.tsx'
 import { RoundTrips } from './round-trips.tsx'
 import { Sessions } from './sessions.tsx'
@@ -44,10 +46,11 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
   const hrefOf = (name: NodeTab) => pathTo(datacenter, 'nodes', node, name)
   const counts: Partial<Record<NodeTab, number | undefined>> = {
     'health-checks': checks.value?.length,
-    'service-instances': services.value?.Services?.length,
+    'service-instances': services.value?.Services?.filter((each) => !isSidecar(each)).length,
   }
+  const title = nodeLabel(node, isSyntheticNode(services.value?.Node?.Meta))
   return (
-    <Page title={node} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'nodes')}>Nodes</a>}>
+    <Page title={title} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'nodes')}>Nodes</a>}>
       <QueryResult
         live={services}
         needs={`node:read on ${node}`}
@@ -94,12 +97,17 @@ interface SummaryProps {
 
 function Summary({ datacenter, value, checks }: SummaryProps) {
   const health = checks === undefined ? 'unknown' : healthOfChecks(checks)
-  const { ID = '', Address = '' } = value?.Node ?? {}
+  const { ID = '', Node = '', Address = '', Meta } = value?.Node ?? {}
   const server = value?.Services?.find(({ Service }) => Service === 'consul')
   return (
     <p class="summary">
       <HealthMark health={health} words={HEALTH_LABELS[health]} />
       {server !== undefined && <ServerBadge datacenter={datacenter} address={hostPort(Address, server.Port)} />}
+      {isSyntheticNode(Meta) && (
+        <span>
+          Kubernetes node, <bdi>{Node}</bdi> in the catalog
+        </span>
+      )}
       <Copyable text={Address} />
       {ID !== '' && <Copyable text={ID} />}
     </p>
@@ -120,19 +128,41 @@ interface RunningProps extends NodeProps {
   readonly checks: NodeChecks
 }
 
-function Running({ datacenter, node, services, checks }: RunningProps) {
+const isSidecar = ({ Kind }: RunningService): boolean => Kind === 'connect-proxy'
+
+function Running({ services, ...rest }: RunningProps) {
   if (services.length === 0) return <Notice title="No services are registered on this node" />
+  const [sidecars, others] = [services.filter(isSidecar), services.filter((each) => !isSidecar(each))]
+  return (
+    <>
+      {others.length > 0 && <InstanceRows label="Services on this node" services={others} {...rest} />}
+      {sidecars.length > 0 && (
+        <section aria-labelledby="sidecars-heading">
+          <h2 id="sidecars-heading">Sidecar proxies</h2>
+          <InstanceRows label="Sidecar proxies on this node" services={sidecars} {...rest} />
+        </section>
+      )}
+    </>
+  )
+}
+
+function InstanceRows({ label, datacenter, node, services, checks }: RunningProps & { readonly label: string }) {
   const byInstance = Map.groupBy(checks, ({ ServiceID }) => ServiceID)
   return (
-    <Rows label="Services on this node" items={services} keyOf={({ ID }) => ID}>
-      {({ ID, Service, Address, Port }) => (
-        <a href={pathTo(datacenter, 'services', Service, 'instances', node, ID)}>
-          <HealthMark health={healthOfChecks(byInstance.get(ID) ?? [])} />
-          <bdi class="name">{ID}</bdi>
-          <span class="notes soft">{ID !== Service && <bdi>{Service}</bdi>}</span>
-          <span class="count">{Address === '' ? Port > 0 && `port ${Port}` : hostPort(Address, Port)}</span>
-        </a>
-      )}
+    <Rows label={label} items={services} keyOf={({ ID }) => ID}>
+      {({ ID, Service, Address, Port, Meta, Proxy: proxy }) => {
+        const pod = podOf(Meta)
+        const name = proxy?.DestinationServiceName || Service
+        const namespace = pod !== undefined && name.startsWith(`${pod.Namespace}_`) ? pod.Namespace : undefined
+        return (
+          <a href={pathTo(datacenter, 'services', Service, 'instances', node, ID)}>
+            <HealthMark health={healthOfChecks(byInstance.get(ID) ?? [])} />
+            <InstanceName id={ID} pod={pod} />
+            <span class="notes soft">{ID !== name && <bdi>{serviceLabel(name, namespace)}</bdi>}</span>
+            <span class="count">{Address === '' ? Port > 0 && `port ${Port}` : hostPort(Address, Port)}</span>
+          </a>
+        )
+      }}
     </Rows>
   )
 }

@@ -4,11 +4,13 @@
 import { useMemo } from 'preact/hooks'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { nodeLabel } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { NodeSummary } from '../server/responses.ts'
+import { ExternalSourceBadge } from '../services/service-badges.tsx'
 
 const HEALTH: ListFilter = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 
@@ -53,11 +55,12 @@ function List({ datacenter, nodes, leader }: ListProps) {
       {(node) => (
         <a href={pathTo(datacenter, 'nodes', node.Node)}>
           <HealthMark health={healthOf(node)} />
-          <bdi class="name">{node.Node}</bdi>
+          <bdi class="name">{nodeLabel(node.Node, node.IsSyntheticNode)}</bdi>
+          {node.IsSyntheticNode && <ExternalSourceBadge source="kubernetes" />}
           {node.ServerPort > 0 && <span class="badge">{leader === addressOf(node) ? 'Leader' : 'Server'}</span>}
           <span class="notes soft">{node.Address}</span>
           <FailingChecks of={node} />
-          <span class="count">{pluralize(node.ServiceCount, 'instance')}</span>
+          <span class="count">{pluralize(node.ServiceCount - (node.SidecarCount ?? 0), 'instance')}</span>
         </a>
       )}
     </FilteredRows>

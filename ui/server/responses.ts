@@ -29,7 +29,11 @@ export interface NodeSummary extends CheckCounts {
   readonly ID: string
   readonly Node: string
   readonly Address: string
+  /** The number of registrations, including sidecars. */
   readonly ServiceCount: number
+  readonly SidecarCount?: number
+  /** Whether the node stands for a Kubernetes node. */
+  readonly IsSyntheticNode?: boolean
   /** The server's RPC port; 0 if the node is not a server. */
   readonly ServerPort: number
 }
@@ -45,10 +49,19 @@ export interface Check {
   readonly ServiceName: string
 }
 
+/** The Kubernetes pod of a service instance. */
+export interface Pod {
+  readonly Name: string
+  readonly Namespace: string
+}
+
 /** An item in a service's instance list. */
 export interface InstanceSummary extends CheckCounts {
   readonly ID: string
   readonly Node: string
+  readonly Pod?: Pod
+  /** Whether the node stands for a Kubernetes node. */
+  readonly IsSyntheticNode?: boolean
   readonly Address: string
   readonly Port: number
   /** The names of the checks that are not passing. */
@@ -103,7 +116,11 @@ export interface RunningService {
 
 /** An instance of a service with its node and checks. */
 export interface Instance {
-  readonly Node: { readonly Node: string; readonly Address: string }
+  readonly Node: {
+    readonly Node: string
+    readonly Address: string
+    readonly Meta?: Readonly<Record<string, string>> | null
+  }
   readonly Service: RunningService
   readonly Checks: readonly Check[]
 }

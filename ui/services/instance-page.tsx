@@ -7,6 +7,7 @@ import type { ComponentChildren } from 'preact'
 import { serviceLabel, useNamespaces } from '../intentions/namespaces.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { isSyntheticNode, nodeLabel, podOf } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
@@ -38,6 +39,7 @@ interface InstanceProps extends ServiceProps {
 export function InstancePage({ datacenter, service, node, id, tab }: InstanceProps) {
   const filter = `Node.Node == ${quoted(node)} and Service.ID == ${quoted(id)}`
   const live = useLive<readonly Instance[]>(withQuery(apiPath(datacenter, '/v1/health/service', service), { filter }))
+  const pod = podOf(live.value?.[0]?.Service.Meta)
   const above = (
     <>
       <a href={pathTo(datacenter, 'services')}>Services</a> <span aria-hidden="true">›</span>{' '}
@@ -47,7 +49,7 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
     </>
   )
   return (
-    <Page title={id} datacenter={datacenter} isName above={above}>
+    <Page title={pod?.Name ?? id} datacenter={datacenter} isName above={above}>
       <QueryResult
         live={live}
         needs={`service:read on ${service}, and node:read on ${node}`}
@@ -83,15 +85,23 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
   const hrefOf = (name: InstanceTab) =>
     pathTo(datacenter, 'services', Service.Service, 'instances', Node.Node, Service.ID, name)
   const counts: Partial<Record<InstanceTab, number>> = { 'health-checks': checks.length }
+  const pod = podOf(Service.Meta)
   return (
     <>
       <p class="summary">
         <HealthMark health={healthOfChecks(checks)} words={HEALTH_LABELS[healthOfChecks(checks)]} />
         <Copyable text={hostPort(Service.Address || Node.Address, Service.Port)} />
         <span>
+          {pod !== undefined && (
+            <>
+              {Service.Kind === 'connect-proxy' ? 'Sidecar of a pod' : 'Pod'} in namespace <bdi>
+                {pod.Namespace}
+              </bdi>{' '}
+            </>
+          )}
           on{' '}
           <a href={pathTo(datacenter, 'nodes', Node.Node)}>
-            <bdi>{Node.Node}</bdi>
+            <bdi>{nodeLabel(Node.Node, isSyntheticNode(Node.Meta))}</bdi>
           </a>
         </span>
         {Service.Meta?.['external-source'] && <ExternalSourceBadge source={Service.Meta['external-source']} hasWords />}
@@ -114,7 +124,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
         </WithSidecar>
       )}
       {shown === 'addresses' && <Addresses instance={instance} />}
-      {shown === 'metadata' && <Metadata meta={Service.Meta} tags={Service.Tags} />}
+      {shown === 'metadata' && <Metadata id={Service.ID} meta={Service.Meta} tags={Service.Tags} />}
     </>
   )
 }
@@ -155,7 +165,20 @@ function WithSidecar({ datacenter, instance: { Node, Service }, children }: With
 function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonly proxy: ProxyRegistration }) {
   const upstreams = proxy.Upstreams ?? []
   const namespaceOf = useNamespaces(upstreams.map(({ DestinationName }) => DestinationName))
-  if (upstreams.length === 0) return <Notice title="No upstreams are registered" />
+  if (upstreams.length === 0) {
+    return (
+      <Notice title="No upstreams are registered">
+        {proxy.Mode === 'transparent' && (
+          <p>
+            A transparent proxy needs none.{' '}
+            <a href={pathTo(datacenter, 'services', proxy.DestinationServiceName ?? '', 'topology')}>
+              The topology shows the calls that the service makes
+            </a>
+          </p>
+        )}
+      </Notice>
+    )
+  }
   return (
     <>
       <p class="soft">The instance reaches its upstreams at these local addresses.</p>
@@ -225,12 +248,14 @@ function Addresses({ instance: { Node, Service } }: { readonly instance: Instanc
 }
 
 interface MetadataProps {
+  readonly id: string
   readonly meta: Readonly<Record<string, string>> | null
   readonly tags: readonly string[] | null
 }
 
-function Metadata({ meta, tags }: MetadataProps) {
-  const rows = Object.entries(meta ?? {})
+function Metadata({ id, meta, tags }: MetadataProps) {
+  // A pod's page has the pod's name as its title, so the ID appears nowhere else.
+  const rows = [...(podOf(meta) === undefined ? [] : [['Instance ID', id] as const]), ...Object.entries(meta ?? {})]
   const tagRows = (tags ?? []).length === 0 ? [] : [['Tags', (tags ?? []).join(', ')] as const]
   if (rows.length + tagRows.length === 0) return <Notice title="This instance has no tags or metadata" />
   return <DefinitionList rows={[...tagRows, ...rows]} />

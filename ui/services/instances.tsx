@@ -6,6 +6,7 @@ import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
+import { InstanceName, instanceLabel, nodeLabel } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { type ListFilter, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
@@ -74,8 +75,14 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
     () =>
       instances
         .filter((instance) => health === 'any' || healthOf(instance) === health)
-        .filter(({ ID, Node, Address }) => [ID, Node, Address].some((each) => each.toLowerCase().includes(text)))
-        .sort((left, right) => worstFirst(healthOf(left), healthOf(right)) || (left.ID < right.ID ? -1 : 1)),
+        .filter(({ ID, Pod, Node, Address }) =>
+          [ID, instanceLabel(ID, Pod), Node, Address].some((each) => each.toLowerCase().includes(text)),
+        )
+        .sort(
+          (left, right) =>
+            worstFirst(healthOf(left), healthOf(right)) ||
+            (instanceLabel(left.ID, left.Pod) < instanceLabel(right.ID, right.Pod) ? -1 : 1),
+        ),
     [instances, text, health],
   )
   return (
@@ -89,13 +96,13 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
       {shown.length === 0 && <NothingFound />}
       <Rows label="Instances" items={shown} keyOf={({ Node, ID }) => `${Node}/${ID}`}>
         {(instance) => {
-          const { ID, Node, Address, Port, Failing } = instance
+          const { ID, Pod, Node, IsSyntheticNode, Address, Port, Failing } = instance
           return (
             <a href={pathTo(datacenter, 'services', service, 'instances', Node, ID)}>
               <HealthMark health={healthOf(instance)} />
-              <bdi class="name">{ID}</bdi>
+              <InstanceName id={ID} pod={Pod} />
               <span class="notes soft">
-                on <bdi>{Node}</bdi>
+                on <bdi>{nodeLabel(Node, IsSyntheticNode)}</bdi>
               </span>
               {Failing.length > 0 && (
                 <span class={`count ${instance.ChecksCritical > 0 ? 'wrong' : 'doubtful'}`}>{Failing.join(', ')}</span>

@@ -76,6 +76,7 @@ test('services and nodes are summarized for the local and a remote datacenter', 
       Address: '10.0.0.1',
       ServerPort: 8300,
       ServiceCount: 4,
+      SidecarCount: 1,
       ChecksPassing: 1,
       ChecksWarning: 1,
       ChecksCritical: 1,
@@ -91,4 +92,38 @@ test('services and nodes are summarized for the local and a remote datacenter', 
     { Service: 'web', Node: '', ChecksCritical: 1 },
   ])
   assert.deepEqual(await get('/v1/internal/summary/failing'), [])
+})
+
+test('pods have their Kubernetes names, and an unready pod counts once although its sidecar fails too', async (t) => {
+  const all = await twoDatacenters()
+  t.after(() => all.close())
+  const server = await serveApi(all.dc1.endpoints)
+  t.after(() => server.close())
+  const node = 'worker-virtual'
+  await all.dc1.state.write((tx) => {
+    tx.putNode(Node.of({ Node: node, Address: '10.0.0.1', Meta: { 'synthetic-node': 'true' } }))
+    const register = (pod: string, Service: string, statuses: readonly [string, string]) => {
+      const Meta = { 'pod-name': pod, 'k8s-namespace': 'prod' }
+      for (const [index, Status] of statuses.entries()) {
+        const [suffix, Kind] = index === 0 ? ['', ''] : ['-sidecar-proxy', 'connect-proxy']
+        const ID = `${pod}-id${suffix}`
+        tx.putService(node, NodeService.of({ ID, Service: Service + suffix, Kind, Meta }))
+        tx.putCheck(HealthCheck.of({ Node: node, CheckID: `prod/${ID}`, ServiceID: ID, Status }))
+      }
+    }
+    register('orders-1', 'prod_orders', ['critical', 'critical'])
+    register('orders-2', 'prod_orders', ['critical', 'critical'])
+    register('stock-1', 'stock', ['passing', 'critical'])
+  })
+  const get = async (path: string) =>
+    JSON.parse((await httpRequest(server.port, 'GET', `/v1/internal/summary/${path}`)).body.toString())
+
+  assert.deepEqual(await get('failing'), [
+    { Service: 'prod_orders', Namespace: 'prod', Node: '', ChecksCritical: 2 },
+    { Service: 'stock-sidecar-proxy', SidecarOf: 'stock', Node: '', ChecksCritical: 1 },
+  ])
+  const [instance] = await get('instances/stock')
+  assert.deepEqual([instance.Pod, instance.IsSyntheticNode], [{ Name: 'stock-1', Namespace: 'prod' }, true])
+  const [{ ServiceCount, SidecarCount, IsSyntheticNode, ChecksCritical }] = await get('nodes')
+  assert.deepEqual([ServiceCount, SidecarCount, IsSyntheticNode, ChecksCritical], [6, 3, true, 3])
 })

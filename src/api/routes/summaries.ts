@@ -22,6 +22,8 @@ import type { Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const SIDECAR_KIND = 'connect-proxy'
+/** A sidecar's name and ID are those of its service instance with this suffix, unless it was registered separately. */
+const SIDECAR_SUFFIX = '-sidecar-proxy'
 
 interface CheckCounts {
   ChecksPassing: number
@@ -120,9 +122,12 @@ function about(names: readonly string[], services: readonly ServiceSummary[]): r
 
 function summarizeInstance({ Node, Service, Checks }: CheckServiceNode): object {
   const checks = Checks ?? []
+  const { 'pod-name': pod, 'k8s-namespace': namespace } = Service?.Meta ?? {}
   return {
     ID: Service?.ID ?? '',
     Node: Node?.Node ?? '',
+    ...(pod && namespace ? { Pod: { Name: pod, Namespace: namespace } } : {}),
+    ...syntheticMark(Node?.Meta),
     Address: Service?.Address || Node?.Address || '',
     Port: Service?.Port ?? 0,
     Failing: distinct(checks.filter(({ Status }) => Status !== 'passing').map(({ Name, CheckID }) => Name || CheckID)),
@@ -139,18 +144,49 @@ function callsOf(sidecars: readonly ConnectProxyConfig[]): readonly Called[] {
   return [...new Map(calls.map((called) => [`${called.Datacenter}/${called.Name}`, called])).values()]
 }
 
-function summarizeNode({ ID, Node, Address, Services, Checks }: NodeInfo): object {
+function summarizeNode({ ID, Node, Address, Meta, Services, Checks }: NodeInfo): object {
   const ServerPort = Services?.find(({ Service }) => Service === 'consul')?.Port ?? 0
-  return { ID, Node, Address, ServerPort, ServiceCount: Services?.length ?? 0, ...countChecks([Checks]) }
+  const SidecarCount = Services?.filter(({ Kind }) => Kind === SIDECAR_KIND).length ?? 0
+  return {
+    ...{ ID, Node, Address, ServerPort, ServiceCount: Services?.length ?? 0 },
+    ...(SidecarCount > 0 ? { SidecarCount } : {}),
+    ...syntheticMark(Meta),
+    ...countChecks([withoutRepeatedFailures(Checks ?? [])]),
+  }
+}
+
+/** Marks a catalog node that stands for a Kubernetes node. */
+function syntheticMark(nodeMeta: NodeInfo['Meta'] | undefined): object {
+  return nodeMeta?.['synthetic-node'] === 'true' ? { IsSyntheticNode: true } : {}
+}
+
+/**
+ * Drops a sidecar's failing checks if its service instance fails in the same way. A sidecar's check mirrors the pod's
+ * readiness or aliases the instance's checks, so one failure would count twice.
+ */
+function withoutRepeatedFailures(checks: readonly HealthCheck[]): readonly HealthCheck[] {
+  const keyOf = ({ Node, Status }: HealthCheck, id: string) => JSON.stringify([Node, id, Status])
+  const failing = checks.filter(({ Status, ServiceID }) => Status !== 'passing' && ServiceID !== '')
+  if (failing.length === 0) return checks
+  const repeated = new Set(failing.map((check) => keyOf(check, check.ServiceID + SIDECAR_SUFFIX)))
+  return checks.filter((check) => !repeated.has(keyOf(check, check.ServiceID)))
 }
 
 /** Lists the services with critical checks and the nodes with critical node checks, most failures first. */
 function summarizeFailing(critical: readonly HealthCheck[]): readonly object[] {
-  const groups = Map.groupBy(critical, ({ ServiceName, Node }) => (ServiceName === '' ? `/${Node}` : ServiceName))
+  const groups = Map.groupBy(withoutRepeatedFailures(critical), ({ ServiceName, Node }) =>
+    ServiceName === '' ? `/${Node}` : ServiceName,
+  )
   return [...groups.values()]
     .map((checks) => {
-      const { ServiceName: Service = '', Node = '' } = checks[0] ?? {}
-      return { Service, Node: Service === '' ? Node : '', ChecksCritical: checks.length }
+      const { ServiceName: Service = '', Node = '', CheckID = '' } = checks[0] ?? {}
+      const { namespace, name } = splitQualifiedName(Service)
+      return {
+        ...{ Service, Node: Service === '' ? Node : '', ChecksCritical: checks.length },
+        // The ID of a pod's readiness check starts with the pod's namespace.
+        ...(name !== Service && CheckID.startsWith(`${namespace}/`) ? { Namespace: namespace } : {}),
+        ...(Service.endsWith(SIDECAR_SUFFIX) ? { SidecarOf: Service.slice(0, -SIDECAR_SUFFIX.length) } : {}),
+      }
     })
     .sort((one, other) => other.ChecksCritical - one.ChecksCritical)
 }

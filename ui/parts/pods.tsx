@@ -1,0 +1,41 @@
+/**
+ * Pods and Kubernetes nodes under the names that kubectl knows, instead of their names in the catalog.
+ */
+import type { Pod } from '../server/responses.ts'
+
+type Meta = Readonly<Record<string, string>> | null | undefined
+
+/** The catalog node of a pod is named after its Kubernetes node, with this suffix. */
+const NODE_SUFFIX = /(?<=.)-virtual$/
+
+/** Returns the pod that a service instance's meta names, if any. */
+export function podOf(meta: Meta): Pod | undefined {
+  const { 'pod-name': Name, 'k8s-namespace': Namespace } = meta ?? {}
+  return Name && Namespace ? { Name, Namespace } : undefined
+}
+
+/** Whether a catalog node stands for a Kubernetes node. */
+export function isSyntheticNode(meta: Meta): boolean {
+  return meta?.['synthetic-node'] === 'true'
+}
+
+/** Returns a node's name in Kubernetes if the node is synthetic, and otherwise its name in the catalog. */
+export function nodeLabel(node: string, isSynthetic: boolean | undefined): string {
+  return isSynthetic ? node.replace(NODE_SUFFIX, '') : node
+}
+
+/** Returns `<namespace>/<pod>` for a pod, and the ID for any other instance. */
+export function instanceLabel(id: string, pod: Pod | undefined): string {
+  return pod === undefined ? id : `${pod.Namespace}/${pod.Name}`
+}
+
+/** Shows an instance in a list. A pod's tooltip has the instance ID, which the API uses. */
+export function InstanceName({ id, pod }: { readonly id: string; readonly pod: Pod | undefined }) {
+  if (pod === undefined) return <bdi class="name">{id}</bdi>
+  return (
+    <bdi class="name" title={id}>
+      <span class="soft">{pod.Namespace}/</span>
+      {pod.Name}
+    </bdi>
+  )
+}
