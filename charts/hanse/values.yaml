@@ -49,6 +49,17 @@ global:
     # Sets telemetry.prometheus_retention_time on the servers. Any positive duration enables the Prometheus format.
     agentMetricsRetentionTime: 1m
 
+  traffic:
+    # Collect request rates, errors and latencies from the proxies, for the web UI, "hanse traffic" and Prometheus.
+    enabled: true
+    # Make every Envoy log each request or connection to its standard output, as JSON. AccessLogs in a ProxyDefaults take precedence.
+    accessLogs: false
+    tracing:
+      # HOST:PORT of an OpenTelemetry collector's OTLP/gRPC receiver, without TLS. Setting it makes every Envoy send spans.
+      otlpEndpoint: ""
+      # Share of the requests without a trace that start one, from 0 to 100.
+      samplingPercent: "10"
+
   tls:
     # Use TLS between all components. Required for federation.
     enabled: false

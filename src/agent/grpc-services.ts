@@ -30,7 +30,8 @@ export function startGrpcServices(
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const { dataplaneServices, LoginRenewal, ResourceEncoder, serveDelta } = await loadXdsHandlers()
     const encoder = loadedOnce(() => ResourceEncoder.load())
-    const delta = { proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
+    const telemetry = options.config.proxyTelemetry
+    const delta = { telemetry, proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
     const renewal = new LoginRenewal({ endpoints, clock, log: delta.log })
     return new Map<string, Method>([
       ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),

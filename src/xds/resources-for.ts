@@ -17,13 +17,25 @@ import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import { renderResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
+import { accessLogsOf, defaultTracingOf, type TelemetryDefaults } from './resources/telemetry.ts'
 
 /** Returns the desired resources for an Envoy. */
-export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
+export function resourcesFor(
+  proxyConfig: ProxyConfig,
+  context: RenderContext,
+  telemetry?: TelemetryDefaults,
+): ProxyResources {
   for (const what of 'Unsupported' in proxyConfig ? proxyConfig.Unsupported : []) {
     context.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
-  return withHybridKeyExchange(customized(proxyConfig, settingsOf(proxyConfig, context), context), context.envoy)
+  const tracer = defaultTracingOf(proxyConfig, telemetry)
+  const settings = {
+    ...settingsOf(proxyConfig, context),
+    accessLogs: accessLogsOf(proxyConfig, telemetry),
+    meshTracing: tracer?.tracing,
+  }
+  const resources = withHybridKeyExchange(customized(proxyConfig, settings, context), context.envoy)
+  return tracer ? { ...resources, clusters: [...resources.clusters, tracer.cluster] } : resources
 }
 
 /**

@@ -17,6 +17,8 @@ data_dir or datacenter there would move the servers' data on upgrade.
       "datacenter" "global.datacenter" "domain" "global.domain" "bootstrap_expect" "server.bootstrapExpect"
       "log_level" "global.logLevel" "log_json" "global.logJSON" "ui_config.enabled" "ui.enabled"
       "ports.http" "global.tls.httpsOnly" "ports.https" "global.tls.enabled" "ports.grpc" "global.tls.enabled" "ports.grpc_tls" "global.tls.enabled"
+      "traffic.enabled" "global.traffic.enabled" "traffic.access_logs" "global.traffic.accessLogs"
+      "traffic.tracing.otlp_endpoint" "global.traffic.tracing.otlpEndpoint" "traffic.tracing.sampling_percent" "global.traffic.tracing.samplingPercent"
       "telemetry.prometheus_retention_time" "global.metrics.agentMetricsRetentionTime"
       "tls.internal_rpc.verify_incoming" "global.tls.verify" "tls.internal_rpc.verify_server_hostname" "global.tls.verify"
       "tls.defaults.verify_outgoing" "global.tls.enabled" "auto_encrypt.allow_tls" "global.tls.enableAutoEncrypt"

@@ -76,7 +76,7 @@ only where true would widen access.
 {{- end -}}
 {{- $opening := list "global.tls.enableAutoEncrypt" "server.exposeGossipAndRPCPorts" "meshGateway.hostNetwork" "connectInject.cni.enabled" -}}
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
-{{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
+{{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "global.traffic.enabled" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
       "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" "connectInject.consulNamespaces.mirroringK8S" -}}
 {{- $_ := set .values .key (has .name $on) -}}
@@ -142,6 +142,7 @@ defaults from the previously installed chart.
 {{- define "hanse.newValues" -}}
 {
   "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
+    "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
     "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
   "server": {
     "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false},

@@ -40,6 +40,7 @@ data:
     {{- if and $global.metrics.enabled $global.metrics.enableAgentMetrics }}
     {{- $_ := set $config "telemetry" (dict "prometheus_retention_time" $global.metrics.agentMetricsRetentionTime) }}
     {{- end }}
+    {{- with include "hanse.trafficConfig" . | fromJson }}{{- $_ := set $config "traffic" . }}{{- end }}
     {{- toPrettyJson $config | nindent 4 }}
   {{- if include "hanse.serverCertificates" . }}
   tls-config.json: |

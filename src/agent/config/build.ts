@@ -19,6 +19,7 @@ import {
 } from './build-network.ts'
 import { buildStore } from './build-store.ts'
 import { buildTls } from './build-tls.ts'
+import { buildProxyTelemetry } from './build-traffic.ts'
 import { checkRegistrationBodies, serviceRegistrationBodies } from './definitions.ts'
 import { buildConfigEntries } from './entries.ts'
 import type { ConfigProblems } from './errors.ts'
@@ -147,6 +148,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     backup: buildBackup(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
+    proxyTelemetry: buildProxyTelemetry(reader),
     collectsTraffic: reader.bool('traffic.enabled'),
     telemetry: {
       prometheusRetentionMs: reader.durationMs('telemetry.prometheus_retention_time'),

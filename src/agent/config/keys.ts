@@ -149,6 +149,18 @@ const LOG_KEYS: KeyTable = {
     enabled: used('bool', 'Collect traffic figures from the proxies that are connected to this server', {
       default: true,
     }),
+    access_logs: used('bool', 'Make Envoys log each request or connection, unless `AccessLogs` is enabled for them', {
+      default: false,
+    }),
+    tracing: section('OpenTelemetry tracing by the Envoys that have no tracer of their own', {
+      otlp_endpoint: used(
+        'string',
+        '`HOST:PORT` of an OTLP/gRPC receiver without TLS. Setting this key turns tracing on',
+      ),
+      sampling_percent: used('float', 'Share of the requests without a trace that start one, from 0 to 100', {
+        default: 10,
+      }),
+    }),
   }),
   telemetry: section('Metrics', {
     prometheus_retention_time: used(

@@ -4,6 +4,7 @@
 import type { BackupSettings } from '#backup'
 import type { LogLevel } from '#base'
 import type { CAConfiguration, ConfigEntry } from '#codec'
+import type { TelemetryDefaults } from '#xds'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from './definitions.ts'
 import type { WatchConfig } from './watches.ts'
 
@@ -312,6 +313,7 @@ export interface RuntimeConfig {
   readonly autoReload: boolean
   /** `traffic.enabled`. */
   readonly collectsTraffic: boolean
+  readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig
 
   readonly limits: LimitsConfig

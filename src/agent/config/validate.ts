@@ -12,6 +12,7 @@ import { validateBackup } from './build-backup.ts'
 import { cloudProviderOf } from './build-network.ts'
 import { validateStore } from './build-store.ts'
 import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTls } from './build-tls.ts'
+import { validateProxyTelemetry } from './build-traffic.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
@@ -39,6 +40,7 @@ export function validateConfig(rules: ValidationContext): void {
     invalid(rules, setting, reason),
   )
   validateBackup(rules.reader, (setting, reason) => invalid(rules, setting, reason))
+  validateProxyTelemetry(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateFederation(rules)
   validateAccess(rules)
   validateTls(rules.config, rules.reader, {

@@ -14,6 +14,7 @@ import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.
 import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
+import type { TelemetryDefaults } from '../resources/telemetry.ts'
 import { fallbackResourcesFor, resourcesFor } from '../resources-for.ts'
 import { Revocation, withRevocation } from '../revocation/revocation.ts'
 import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
@@ -41,6 +42,7 @@ export interface DeltaDependencies {
   readonly proxies: ConnectedProxies
   /** Loads the encoder lazily, on the first stream. */
   readonly encoder: () => Promise<ResourceEncoder>
+  readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
   readonly log: Logger
 }
@@ -270,7 +272,7 @@ class DeltaSession {
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
-    const rendered = resourcesFor(proxyConfig, context)
+    const rendered = resourcesFor(proxyConfig, context, this.#dependencies.telemetry)
     const previous = this.#endpoints?.proxyConfig
     const quiet = { ...context, onProblem: () => undefined }
     if (previous) this.#revocation.configChanged(previous, proxyConfig, () => resourcesFor(previous, quiet))

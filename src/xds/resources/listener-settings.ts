@@ -5,6 +5,7 @@ import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { filterAccessLogs, listenerAccessLogs } from './access-logs.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
+import { isExposedListener } from './pod-listeners.ts'
 
 /** Envoy's HTTP connection manager. */
 export type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
@@ -17,6 +18,8 @@ export interface ListenerSettings {
   readonly accessLogs: AccessLogs
   /** Replaces the default tracing configuration. */
   readonly tracing?: Manager['tracing'] | undefined
+  /** Like `tracing`, but not for probes and scrapes, whose spans would outnumber those of many services. */
+  readonly meshTracing?: Manager['tracing'] | undefined
   /** The maximum size of request headers, in KiB; 0 uses Envoy's default. */
   readonly maxHeadersKb: number
 }
@@ -35,9 +38,10 @@ export const connectionManagerOf = ({ typed_config: config }: Filter): (AnyMessa
 export function withListenerSettings(listener: Listener, settings: ListenerSettings): Listener {
   const logs = filterAccessLogs(settings.accessLogs)
   const logged = logs.length === 0 ? {} : { access_log: logs }
+  const tracing = settings.tracing ?? (isExposedListener(listener) ? undefined : settings.meshTracing)
   const manager: Manager = {
     ...logged,
-    ...(settings.tracing ? { tracing: settings.tracing } : {}),
+    ...(tracing ? { tracing } : {}),
     ...(settings.maxHeadersKb > 0 ? { max_request_headers_kb: settings.maxHeadersKb } : {}),
   }
   const changed = withChains(listener, (chain) => ({

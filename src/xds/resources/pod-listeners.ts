@@ -87,6 +87,8 @@ export function podListeners(proxyConfig: SidecarConfig): Listener[] {
 export const exposedListenerName = (path: string, address: string, port: number): string =>
   `exposed_path_${path.replace(/[^a-zA-Z0-9]/g, '')}:${address}:${port}`
 
+export const isExposedListener = ({ name = '' }: Listener): boolean => name.startsWith('exposed_path_')
+
 function managerOf(listener: PodListener): Filter {
   const { kind, listenerPort, delayMs } = listener
   const name = `exposed_path_filter_${kind}_${listenerPort}`

@@ -1,0 +1,36 @@
+/**
+ * Builds and validates the tracing and access log defaults of this server's Envoys.
+ */
+import { isIP } from 'node:net'
+import { type HostPort, parseHostPort } from '#base'
+import type { TelemetryDefaults } from '#xds'
+import type { TreeReader } from './read.ts'
+
+const ENDPOINT = 'traffic.tracing.otlp_endpoint'
+const SAMPLING = 'traffic.tracing.sampling_percent'
+const OTLP_GRPC_PORT = 4317
+
+export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
+  const collector = collectorOf(reader.text(ENDPOINT))
+  return {
+    accessLogs: reader.bool('traffic.access_logs'),
+    tracing: collector && { collector, samplingPercent: reader.number(SAMPLING) },
+  }
+}
+
+/** Reports invalid settings to `problem`. No message repeats the endpoint, which could contain a password. */
+export function validateProxyTelemetry(reader: TreeReader, problem: (key: string, reason: string) => void): void {
+  const endpoint = reader.text(ENDPOINT)
+  if (endpoint !== '' && !collectorOf(endpoint)) {
+    problem(ENDPOINT, 'it must be the HOST:PORT of an OTLP/gRPC receiver without TLS, such as "otel-collector:4317"')
+  }
+  const percent = reader.number(SAMPLING)
+  if (!(percent >= 0 && percent <= 100)) problem(SAMPLING, 'it must be between 0 and 100')
+}
+
+/** Also accepts `http://HOST:PORT`, which is how OpenTelemetry's SDKs write such an endpoint. */
+function collectorOf(text: string): HostPort | undefined {
+  const found = parseHostPort(text.replace(/^http:\/\/(.*?)\/?$/, '$1'), OTLP_GRPC_PORT)
+  if (!found || found.port === 0) return undefined
+  return /^[\w.-]{1,253}$/.test(found.host) || (isIP(found.host) === 6 && !found.host.includes('%')) ? found : undefined
+}
