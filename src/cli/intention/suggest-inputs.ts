@@ -2,7 +2,7 @@
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
 import { messageOf } from '#base'
-import { type ApiResource, listOf, TRAFFIC } from '#client'
+import { type ApiResource, listOf } from '#client'
 import {
   KubernetesRoute,
   KubernetesService,
@@ -17,6 +17,7 @@ import {
 import type { AgentApi } from '../agent-api.ts'
 import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
+import { readTraffic } from '../traffic/source.ts'
 
 /** What `-dump-inputs` prints. With `-context`, the command reads this from a server pod, which may be another release. */
 export const SuggestInputs = struct('SuggestInputs', {
@@ -56,7 +57,7 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
     Warnings.push(messageOf(error))
     return []
   }
-  const Traffic = await agent.get('Error querying traffic', TRAFFIC, { window })
+  const Traffic = await readTraffic(agent, { window })
   const calling = new Set((Traffic.Edges ?? []).map(({ SourceDatacenter }) => SourceDatacenter))
   const routes = (Traffic.Datacenters ?? [])
     .filter(({ Datacenter, Status }) => calling.has(Datacenter) && ['ok', 'partial'].includes(Status))

@@ -1,6 +1,9 @@
 /**
  * Where the traffic commands get their data: from an agent's HTTP API or, with `-context`, from a server pod.
  */
+import { HanseError } from '#base'
+import { type Query, TRAFFIC } from '#client'
+import type { TrafficSummary } from '#codec'
 import type { ClusterTools } from '#kubernetes'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
@@ -50,4 +53,15 @@ export function withLocalAgent(context: CommandContext, run: (agent: AgentApi) =
   const given = Object.keys(CLIENT_FLAGS).filter((name) => context.flags.has(name))
   const flags = new Flags(new Map(given.map((name) => [name, context.flags.list(name)])))
   return withAgent({ ...context, flags }, run)
+}
+
+/** @throws REQUEST_FAILED */
+export function readTraffic(agent: AgentApi, query: Query): Promise<TrafficSummary> {
+  const doing = 'Error querying traffic'
+  return agent.get(doing, TRAFFIC, query).catch((error: unknown) => {
+    const cause = error instanceof HanseError ? error.cause : undefined
+    if (!(cause instanceof HanseError) || cause.facts['statusCode'] !== 404) throw error
+    const reason = 'the agent is Consul or an earlier release of Hanse, which do not collect traffic'
+    throw cliError('REQUEST_FAILED', { doing, reason, hint: 'select an upgraded server with -http-addr' }, error)
+  })
 }

@@ -2,13 +2,12 @@
  * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, by service or by edge.
  */
 import { escapeControlCharacters, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
-import { TRAFFIC } from '#client'
 import { goJson, TrafficSummary } from '#codec'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { namespaceOf } from '../namespaces.ts'
 import { writeChunk } from '../output.ts'
-import { SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from './source.ts'
+import { readTraffic, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from './source.ts'
 import { trafficText } from './text.ts'
 
 const JSON_INDENT = '    '
@@ -97,8 +96,7 @@ whose calls are missing. A token sees only the services that it may read.`,
       return 0
     }
     const cluster = await selectedCluster(context)
-    if (cluster === undefined)
-      return withLocalAgent(context, (agent) => show(() => agent.get('Error querying traffic', TRAFFIC, query)))
+    if (cluster === undefined) return withLocalAgent(context, (agent) => show(() => readTraffic(agent, query)))
     const { runInServer } = await import('#kubernetes')
     const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
     return show(async () =>

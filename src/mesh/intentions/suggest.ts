@@ -130,14 +130,14 @@ class Policy {
   }
 }
 
-/** Whether a source for all datacenters would override a rule that restricts the caller in another one. */
+/** Whether a source for all datacenters would lift a restriction of the caller in another one. */
 function differsElsewhere(call: NeededCall, current: Intention | undefined, policy: Policy): boolean {
   const datacenters = new Set(['', ...policy.matching(call).map(({ SourceDatacenter }) => SourceDatacenter)])
   return [...datacenters].some((datacenter) => {
-    const { intention } = policy.now(call, datacenter)
+    const { intention, allowed } = policy.now(call, datacenter)
     if (intention === current) return false
     // Permissions that were written for one datacenter must not replace the decision for the others.
-    return permissionsOf(current).length > 0 || (intention !== undefined && intention.Action !== 'allow')
+    return permissionsOf(current).length > 0 || !allowed || permissionsOf(intention).length > 0
   })
 }
 
@@ -211,6 +211,8 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
       return { ...call, destination: name, reason, datacenter }
     }),
   )
+  // A service can have both reasons. An alternative needs more, because it receives the requests.
+  implied.sort((a, b) => Number(a.reason === 'dialed') - Number(b.reason === 'dialed'))
   const inferred = distinct(implied).filter((call) => !seen.has(pairOf(call)) && policy.now(call).allowed)
 
   const used = new Set<Intention | undefined>()

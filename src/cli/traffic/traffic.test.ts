@@ -1,0 +1,99 @@
+/**
+ * Tests the requests and the output of `hanse traffic`.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runCommand } from '../test-run.ts'
+
+const HTTP = {
+  Requests: 600_000,
+  RequestsPerSecond: 10_000,
+  SuccessRate: 0.999999,
+  P50Ms: 1.234,
+  P95Ms: 45.67,
+  P99Ms: 1_500,
+}
+const TCP = { Denied: 3, OpenConnections: 2, FailedConnections: 1, BytesSent: 90_000, BytesReceived: 6 }
+const SUMMARY = {
+  ...{ StartMs: 60_000, EndMs: 120_000 },
+  Datacenters: [
+    { Datacenter: 'dc1', Status: 'ok', SinceMs: 90_000, SilentServices: ['shop_job'] },
+    { Datacenter: 'dc2', Status: 'unsupported', Detail: 'Consul\u001b[2J' },
+  ],
+  Services: [
+    { Service: 'shop_api', Datacenter: 'dc1', Figures: HTTP },
+    { Service: 'db', Datacenter: 'dc2', Figures: TCP },
+  ],
+  Edges: [{ Source: '', Destination: 'shop_api', DestinationDatacenter: 'dc1', Figures: HTTP }],
+}
+const ROUTE = 'GET /v1/internal/traffic?window=1m'
+const answers = { [ROUTE]: { body: SUMMARY } }
+
+test('the table lists services by name, and says whose calls are missing', async () => {
+  const { status, stdout } = await runCommand(['traffic'], { answers })
+  assert.equal(status, 0)
+  assert.equal(
+    stdout,
+    `Calls from 1970-01-01T00:01:00Z to 1970-01-01T00:02:00Z (60 s)
+
+Service   Datacenter  Req/s  Success  P50     P95     P99   Denied  Open  Failed  Sent/s  Received/s
+db        dc2         -      -        -       -       -     3       2     1       1.5kB   0.1B
+shop/api  dc1         10000  99.99%   1.23ms  45.7ms  1.5s  0       0     0       -       -
+
+dc1: calls are missing from services with a proxy that does not report: shop/job
+dc2: unsupported (Consul\\u001b[2J), so the calls from there are missing
+dc1: calls before 1970-01-01T00:01:30Z may be missing, because a server started to collect then
+`,
+  )
+  assert.match((await runCommand(['traffic', '-edges'], { answers })).stdout, /^\(hidden\) +- +shop\/api +dc1 +10000 /m)
+})
+
+test('filters become parameters, and -datacenter does not forward the request', async () => {
+  for (const [flags, query] of [
+    ['-service=shop/api -datacenter=dc2', 'window=1m&service=shop_api&datacenter=dc2'],
+    ['-namespace=shop -service=api', 'window=1m&service=shop_api'],
+    ['-namespace=Shop -window=10m', 'window=600s&namespace=shop'],
+  ] as const) {
+    const { asked } = await runCommand(['traffic', '-token=secret', ...flags.split(' ')], { answers: {} })
+    assert.equal(asked[0]?.line, `GET /v1/internal/traffic?${query}`)
+    assert.equal(asked[0]?.headers['x-consul-token'], 'secret')
+  }
+})
+
+test('bad flags fail before any request', async () => {
+  for (const [flags, message] of [
+    ['-window=2h', /"2h" is not a duration from 5s to 1h/],
+    ['-interval=0s', /"0s" is not a duration from 1s to 1h/],
+    ['-context=dc1 -token=secret', /^-context cannot be combined with -token\n$/],
+  ] as const) {
+    const { status, stderr, asked } = await runCommand(['traffic', ...flags.split(' ')], { answers })
+    assert.deepEqual([status, asked], [1, []])
+    assert.match(stderr, message)
+  }
+})
+
+test('a server without the route is named as the cause', async () => {
+  const { status, stderr } = await runCommand(['traffic'], { answers: { [ROUTE]: { status: 404 } } })
+  assert.equal(status, 1)
+  assert.match(stderr, /Consul or an earlier release/)
+})
+
+test('-watch prints a line of JSON for each refresh, and continues after an error', async () => {
+  const stop = new AbortController()
+  const last = {
+    get body() {
+      stop.abort()
+      return SUMMARY
+    },
+  }
+  const turns = [{ body: SUMMARY }, { status: 400, body: 'try again' }, last]
+  const words = ['traffic', '-watch', '-interval=1s', '-format=json']
+  const { status, stdout, stderr, asked } = await runCommand(words, {
+    answers: { [ROUTE]: turns },
+    signal: stop.signal,
+  })
+  assert.deepEqual([status, asked.length], [0, 3])
+  assert.equal(JSON.parse(stdout).Services[0].Figures.P50Ms, 1.234)
+  assert.match(stdout, /^[^\n]+\n$/)
+  assert.match(stderr, /^Error querying traffic: .*try again/)
+})

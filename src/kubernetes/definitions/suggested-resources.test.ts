@@ -1,0 +1,169 @@
+/**
+ * Tests that suggested resources match the CRD, and that the controller turns them into the suggested entries.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseAllDocuments } from 'yaml'
+import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficFigures } from '#codec'
+import { entryFromValue, normalizeEntry, suggestIntentions } from '#mesh'
+import { clusterIntentions } from '../commands/cluster-intentions.ts'
+import { runInServer } from '../commands/server-shell.ts'
+import { FakeCluster } from '../commands/testing/fake-cluster.ts'
+import { crdManifest } from './crd-manifests.ts'
+import { CUSTOM_RESOURCES, type CustomObject } from './custom-resources.ts'
+import { desiredEntries, resourceKey } from './desired-entries.ts'
+import { isIntentions } from './namespace-rules.ts'
+import { FLAT_NAMING, type Naming } from './naming.ts'
+import { isSpec } from './service-references.ts'
+import { resourcesYaml, suggestedResources, type TargetCluster } from './suggested-resources.ts'
+
+const kind = CUSTOM_RESOURCES.find(isIntentions)!
+const QUALIFIED: Naming = { mode: 'qualified', releaseNamespace: 'consul', reservedNames: ['ingress-gateway'] }
+const at = (value: unknown, path: string): unknown =>
+  path.split('.').reduce((inside, key) => (inside as Record<string, unknown> | undefined)?.[key], value)
+const SPEC_SCHEMA = at(crdManifest(kind), 'spec.versions.0.schema.openAPIV3Schema.properties.spec')
+
+function assertDeclared(value: unknown, schema: unknown, path: string): void {
+  assert.ok(schema, `the CRD has no field ${path}`)
+  if (Array.isArray(value)) for (const item of value) assertDeclared(item, at(schema, 'items'), path)
+  else if (isSpec(value))
+    for (const [key, inside] of Object.entries(value))
+      assertDeclared(inside, at(schema, `properties.${key}`), `${path}.${key}`)
+}
+
+const stored = (object: CustomObject, naming: Naming, datacenter = 'dc1') =>
+  desiredEntries({ kind, object }, datacenter, naming).entries[0]?.entry as ServiceIntentions
+const service = (Namespace: string, Service: string) => KubernetesService.of({ Namespace, Service })
+
+/** Suggests resources for calls such as `web>api`, and checks what the controller makes of their YAML. */
+function resourcesFor(calls: readonly string[], naming: Naming, given: Partial<TargetCluster>) {
+  const cluster = {
+    datacenter: 'dc1',
+    releaseNamespace: 'consul',
+    services: [],
+    entries: [],
+    known: undefined,
+    ...given,
+  }
+  const edges = calls.map((call) => {
+    const [Source = '', Destination = ''] = call.split('>')
+    return TrafficEdge.of({ Source, SourceDatacenter: 'dc1', Destination, Figures: TrafficFigures.of({ Requests: 1 }) })
+  })
+  const { entries } = suggestIntentions({
+    edges,
+    datacenters: [],
+    entries: cluster.entries,
+    routes: [],
+    observedOnly: false,
+  })
+  const { resources, warnings } = suggestedResources(entries, cluster)
+  const documents = parseAllDocuments(resourcesYaml(resources), { version: '1.1' })
+  const objects: CustomObject[] = documents.map((each) => each.toJS())
+  const essence = ({ Name, Sources, JWT }: ServiceIntentions) => ({ Name, JWT, Sources: new Set(Sources) })
+  for (const object of objects) {
+    assertDeclared(object.spec, SPEC_SCHEMA, 'spec')
+    assert.equal(desiredEntries({ kind, object }, 'dc1', naming).rejection, undefined)
+    const written = stored(object, naming)
+    const wanted = entries.find(({ entry }) => entry.Name === written.Name)?.entry
+    assert.ok(wanted, `unexpected entry ${written.Name}`)
+    assert.deepEqual(essence(written), essence(normalizeEntry(wanted) as ServiceIntentions))
+  }
+  return { objects, warnings, keys: objects.map((object) => resourceKey({ object })) }
+}
+
+const EXISTING: CustomObject = {
+  metadata: {
+    ...{ name: 'api-callers', namespace: 'shop', labels: { team: 'shop' } },
+    annotations: { 'kubectl.kubernetes.io/last-applied-configuration': '{}' },
+  },
+  spec: {
+    destination: { name: 'api' },
+    jwt: { providers: [{ name: 'login', verifyClaims: [{ path: ['role'], value: 'admin' }] }] },
+    sources: [
+      { name: 'job', datacenter: 'dc2', action: 'deny', description: 'Not from there' },
+      {
+        name: 'cart',
+        permissions: [{ action: 'deny', http: { methods: ['PUT'], header: [{ name: 'x', present: true }] } }],
+      },
+      { name: '*', namespace: '*', datacenter: 'dc1', action: 'allow' },
+    ],
+  },
+}
+
+test('a new resource is next to its Service, or else in the namespace of the release', () => {
+  const calls = [
+    'no>shop_api',
+    'blog_web>shop_api',
+    'shop_api>far_db',
+    'shop_api>far-db',
+    'Big_vm>my_Legacy_db',
+    'a>Big_vm',
+  ]
+  const { keys, warnings } = resourcesFor(calls, QUALIFIED, { services: [service('shop', 'shop_api')] })
+  assert.deepEqual(warnings, [])
+  assert.match(
+    keys.join(' '),
+    /^consul\/big-vm consul\/far-db consul\/far-db-[0-9a-f]{8} consul\/my-legacy-db shop\/api$/,
+  )
+})
+
+test('without a sign of qualified names, a resource is valid in both modes', () => {
+  for (const naming of [FLAT_NAMING, QUALIFIED]) {
+    const { keys } = resourcesFor(['my_vm>api', 'api>my_db'], naming, { services: [service('default', 'api')] })
+    assert.deepEqual(keys, ['default/api', 'consul/my-db'])
+  }
+  assert.deepEqual(resourcesFor(['web>api'], FLAT_NAMING, { services: [service('shop', 'api')] }).keys, ['shop/api'])
+})
+
+test('an existing resource keeps its name and its rules', () => {
+  const calls = ['shop_cart>shop_api']
+  const { keys, warnings } = resourcesFor(calls, QUALIFIED, { entries: [stored(EXISTING, QUALIFIED)] })
+  assert.deepEqual([keys, warnings], [['shop/api-callers'], []])
+  const flat = resourcesFor(['cart>api'], FLAT_NAMING, { entries: [stored(EXISTING, FLAT_NAMING)] })
+  assert.match(flat.warnings.join(), /assumes consul\/api: pass -context/)
+})
+
+test('with the Kubernetes API, an existing resource also keeps its labels, with either kind of name', async () => {
+  for (const [naming, call] of [
+    [QUALIFIED, 'shop_cart>shop_api'],
+    [FLAT_NAMING, 'cart>api'],
+  ] as const) {
+    const cluster = new FakeCluster({ qualifiedNames: naming === QUALIFIED })
+    cluster.objects['serviceintentions.consul.hashicorp.com'] = [EXISTING]
+    const known = await clusterIntentions(undefined, cluster)
+    const { objects, warnings } = resourcesFor([call], naming, { entries: [stored(EXISTING, naming)], known })
+    assert.deepEqual(objects[0]?.metadata, { name: 'api-callers', namespace: 'shop', labels: { team: 'shop' } })
+    assert.deepEqual(warnings, [])
+  }
+})
+
+test('an entry of the API is adopted, and one of another cluster is left to that cluster', () => {
+  const Sources = [
+    { Name: 'ops_*', Action: 'allow' },
+    { Name: '*', Peer: 'partner', Action: 'deny' },
+  ]
+  const written = normalizeEntry(
+    entryFromValue({ Kind: 'service-intentions', Name: 'shop_db', Sources }),
+  ) as ServiceIntentions
+  const given = { entries: [written, stored(EXISTING, QUALIFIED, 'dc2')], services: [service('shop', 'shop_db')] }
+  const { objects, warnings } = resourcesFor(['web>shop_db', 'shop_cart>shop_api'], QUALIFIED, given)
+  assert.deepEqual(
+    objects.map(({ metadata }) => metadata),
+    [{ name: 'db', namespace: 'shop', annotations: { 'consul.hashicorp.com/migrate-entry': 'true' } }],
+  )
+  assert.match(warnings.join(), /omits shop_api, .* cluster of dc2/)
+})
+
+test('no resources are suggested during a migration of names', () => {
+  const known = { naming: { ...QUALIFIED, mode: 'switch' }, objects: [] } as const
+  assert.throws(() => resourcesFor(['web>api'], QUALIFIED, { known }), /migrating to qualified names/)
+})
+
+test('a command in a server pod gets its arguments as they are, and its failure names the pod', async () => {
+  const cluster = new FakeCluster()
+  cluster.exec = async (script) => ({ script })
+  const answer = await runInServer(['traffic', '-service=a b;c'], undefined, cluster)
+  assert.match(String(at(answer, 'script')), / hanse traffic '-service=a b;c' /)
+  cluster.exec = async () => 'no'
+  await assert.rejects(runInServer(['traffic'], undefined, cluster), /Failed to run "hanse traffic" in pod server/)
+})

@@ -1,0 +1,177 @@
+/**
+ * Tests the intentions that are suggested for observed traffic.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom, shuffled } from '#base'
+import { type ConfigEntry, KubernetesRoute, TrafficCoverage, TrafficEdge, TrafficFigures } from '#codec'
+import { entryFromValue } from '../entries/decode.ts'
+import { EntrySet } from '../entries/entry-source.ts'
+import { normalizeEntry } from '../entries/normalize.ts'
+import { validateEntry } from '../entries/validate.ts'
+import { type IntentionSuggestion, type SuggestionInputs, suggestIntentions } from './suggest.ts'
+import { checkIntention } from './view.ts'
+
+const entry = (Kind: string, Name: string, fields: object) => normalizeEntry(entryFromValue({ Kind, Name, ...fields }))
+const intentions = (Name: string, ...Sources: object[]) => entry('service-intentions', Name, { Sources })
+const allow = (Name: string, Datacenter = '') => ({ Name, Datacenter, Action: 'allow' })
+const deny = (Name: string, Datacenter = '') => ({ Name, Datacenter, Action: 'deny' })
+const NO_ADMIN = [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }]
+
+/** @param source - `name` or `name@datacenter` */
+function edge(source: string, Destination: string, figures: Partial<TrafficFigures> = { Requests: 10 }): TrafficEdge {
+  const [Source = '', SourceDatacenter = 'dc1'] = source.split('@')
+  const Figures = TrafficFigures.of(figures)
+  return TrafficEdge.of({ Source, SourceDatacenter, Destination, DestinationDatacenter: 'dc1', Figures })
+}
+
+function suggest(edges: TrafficEdge[], entries: ConfigEntry[], policy = 'allow', more: Partial<SuggestionInputs> = {}) {
+  const datacenters = [TrafficCoverage.of({ Datacenter: 'dc1', IsLocal: true, DefaultIntentionPolicy: policy })]
+  return suggestIntentions({ edges, entries, datacenters, routes: [], observedOnly: false, ...more })
+}
+
+const added = ({ entries }: IntentionSuggestion) =>
+  entries.flatMap(({ entry: { Name }, changes }) =>
+    changes.map(({ source }) => `${source.Name}${source.Datacenter && `@${source.Datacenter}`}>${Name}`),
+  )
+
+test('only calls that depend on the default or on * to * get a source, and existing sources stay', () => {
+  const entries = [intentions('*', allow('*')), intentions('api', allow('old'), deny('bad'), allow('shop_*'))]
+  const edges = [
+    edge('web', 'api'),
+    edge('web@dc2', 'API'),
+    edge('shop_cart', 'api'),
+    edge('web', 'db', { OpenConnections: 1 }),
+  ]
+  const found = suggest(edges, entries, 'deny')
+  assert.deepEqual(added(found), ['web>api', 'web>db'])
+  assert.deepEqual(
+    found.entries[0]?.entry.Sources?.map((each) => each?.Name),
+    ['old', 'bad', 'shop_*', 'web'],
+  )
+  assert.deepEqual(
+    found.unused.map(({ SourceName }) => SourceName),
+    ['old'],
+  )
+  assert.equal(found.allowAll.length, 1)
+})
+
+test('denied calls get no source, even if the denials were undercounted', () => {
+  const edges = [
+    edge('a', 'api', { Requests: 5, Denied: 5, Connections: 1, OpenConnections: 1 }),
+    edge('b', 'api', { Connections: 5, Denied: 5 }),
+    edge('bad', 'api', { Requests: 9, Denied: 5 }),
+  ]
+  const found = suggest(edges, [intentions('api', deny('bad'))])
+  assert.deepEqual([added(found), found.denied.map(({ caller }) => caller.name)], [[], ['a', 'b', 'bad']])
+  assert.deepEqual(added(suggest([edge('c', 'api', { Requests: 9, Denied: 5 })], [], 'deny')), [])
+})
+
+test('a hidden caller or a reported wildcard never becomes a source or a destination', () => {
+  assert.deepEqual(added(suggest([edge('', 'api'), edge('web', '*'), edge('shop_*', 'api')], [])), [])
+})
+
+test('a source is limited to its datacenter if it would override a deny for another one', () => {
+  assert.deepEqual(added(suggest([edge('web', 'api')], [intentions('*', deny('*', 'dc3'))])), ['web@dc1>api'])
+})
+
+test('requests that match no permission stay allowed if the default allows them now', () => {
+  for (const Name of ['web', '*']) {
+    const entries = [intentions('api', { Name, Permissions: NO_ADMIN })]
+    const [changed] = suggest([edge('web', 'api')], entries).entries
+    const permissions = changed?.entry.Sources?.map((source) => [
+      source?.Name,
+      ...(source?.Permissions ?? []).map((each) => `${each?.Action} ${each?.HTTP?.PathPrefix}`),
+    ])
+    assert.deepEqual(permissions, [...(Name === '*' ? [['*', 'deny /admin']] : []), ['web', 'deny /admin', 'allow /']])
+    assert.deepEqual(added(suggest([edge('web', 'api')], [normalizeEntry(changed!.entry)])), [])
+    assert.deepEqual(added(suggest([edge('web', 'api')], entries, 'deny')), [])
+  }
+})
+
+test('a new source in an entry with a JWT requirement is reported', () => {
+  const guarded = entry('service-intentions', 'api', {
+    Sources: [allow('old')],
+    JWT: { Providers: [{ Name: 'login' }] },
+  })
+  const { jwtChanges } = suggest([edge('web', 'api'), edge('old', 'api')], [guarded])
+  assert.deepEqual(
+    jwtChanges.map(({ caller }) => caller.name),
+    ['web'],
+  )
+})
+
+test('a routed call also needs the dialed service and the other targets of splits and failovers', () => {
+  const entries = [
+    entry('service-router', 'front', {
+      Routes: [{ Destination: { Service: 'api' } }, { Destination: { Service: 'admin' } }],
+    }),
+    entry('service-splitter', 'api', {
+      Splits: [
+        { Weight: 99, Service: 'v1' },
+        { Weight: 1, Service: 'v2' },
+        { Weight: 0, Service: 'v3' },
+      ],
+    }),
+    entry('service-resolver', 'v1', { Failover: { '*': { Targets: [{ Service: 'spare' }, { Datacenter: 'dc2' }] } } }),
+    entry('service-resolver', 'alias', { Redirect: { Service: 'v1' } }),
+    entry('service-resolver', 'closed', { Redirect: { Service: 'v1' } }),
+    intentions('closed', deny('web')),
+    intentions('alias', allow('web')),
+  ]
+  const found = suggest([edge('web', 'v1')], entries)
+  assert.deepEqual(added(found), ['web>api', 'web>front', 'web>spare', 'web>v1', 'web>v2'])
+  assert.deepEqual(found.unused, [])
+  assert.deepEqual(added(suggest([edge('web', 'v1')], entries, 'allow', { observedOnly: true })), ['web>v1'])
+})
+
+test('a Gateway API route implies calls only for the callers that it applies to', () => {
+  const Backends = ['v1', 'v2'].map((Service) => ({ Target: { Service }, Weight: 1 }))
+  const route = (fields: object) => ({
+    routes: [
+      {
+        datacenter: 'dc1',
+        routes: [KubernetesRoute.fromJson({ ID: 'r', Rules: [{ Backends }], ...fields }, '', { unknownKeys: 'skip' })],
+      },
+    ],
+  })
+  const edges = [edge('shop_web', 'v1'), edge('blog_web', 'v1'), edge('far@dc2', 'v1')]
+  const beyond = (fields: object) =>
+    added(suggest(edges, [], 'allow', route(fields))).filter((each) => !each.endsWith('v1'))
+  assert.deepEqual(beyond({ Services: [{ Service: 'api', CallerNamespace: 'shop' }] }), ['shop_web>api', 'shop_web>v2'])
+  assert.deepEqual(beyond({ Gateways: [{ Gateway: 'blog_web' }] }), ['blog_web>v2'])
+})
+
+test('with random intentions, the switch keeps every working call and overrides no deny', () => {
+  const services = ['web', 'shop_api', 'shop_db']
+  const names = [...services, 'shop_*', '*']
+  const calls = services.flatMap((source) =>
+    ['dc1', 'dc2'].flatMap((datacenter) => services.map((destination) => ({ source, datacenter, destination }))),
+  )
+  for (let seed = 1; seed <= 300; seed++) {
+    const random = seededRandom(seed)
+    const some = <T>(items: readonly T[], count: number) => shuffled(items, random).slice(0, count)
+    const callers = names.flatMap((name) => ['', 'dc1', 'dc2'].map((datacenter) => [name, datacenter] as const))
+    const before = some(names, 3).map((name) =>
+      intentions(name, ...some(callers, 3).map((caller) => some([allow, deny], 1)[0]!(...caller))),
+    )
+    const defaultAllow = seed % 2 === 0
+    const observed = some(calls, 8)
+    const edges = observed.map(({ source, datacenter, destination }) => edge(`${source}@${datacenter}`, destination))
+    const changed = suggest(edges, before, defaultAllow ? 'allow' : 'deny').entries.map((each) =>
+      normalizeEntry(each.entry),
+    )
+    for (const each of changed) validateEntry(each)
+    const switched = before.map((each) =>
+      each.Kind === 'service-intentions' && each.Name === '*'
+        ? { ...each, Sources: (each.Sources ?? []).filter((one) => one?.Name !== '*' || one.Action !== 'allow') }
+        : each,
+    )
+    for (const call of calls) {
+      const was = checkIntention(new EntrySet(before), { ...call, defaultAllow })
+      const is = checkIntention(new EntrySet([...switched, ...changed]), { ...call, defaultAllow: false })
+      if (was.allowed && observed.includes(call)) assert.ok(is.allowed, `seed ${seed}: ${JSON.stringify(call)} fails`)
+      if (!was.allowed) assert.ok(!is.allowed, `seed ${seed}: ${JSON.stringify(call)} became allowed`)
+    }
+  }
+})
