@@ -44,6 +44,8 @@ export interface UpOptions {
   readonly acls?: boolean
   /** Whether gossip is encrypted. Defaults to the setting saved in the data directory, or else true. */
   readonly gossipEncryption?: boolean
+  /** Whether to generate traffic after the verification. */
+  readonly demoTraffic?: boolean
   /** Whether to exit after the verification instead of keeping the federation running. */
   readonly check: boolean
   readonly env: Readonly<Record<string, string | undefined>>
@@ -79,6 +81,8 @@ async function run(root: string, options: UpOptions): Promise<number> {
     progress: (line) => print(`[${seconds()} s] ${line}`),
   })
   const interrupted = aborted(signal).then(() => 'interrupted' as const)
+  const ended = new AbortController()
+  let demo: Promise<void> | undefined
   try {
     if ((await Promise.race([federation.start().then(() => 'up' as const), interrupted])) === 'interrupted') return 1
     print(`[${seconds()} s] the federation is up`)
@@ -91,10 +95,17 @@ async function run(root: string, options: UpOptions): Promise<number> {
     if (signal.aborted) return 1
     if (options.check) return verified ? 0 : 1
     showNext(plan, root, options)
+    if (options.demoTraffic) {
+      const { runDemoTraffic } = await import('./demo-traffic.ts')
+      const hasShop = options.dataDir === undefined
+      demo = runDemoTraffic(plan, { hasShop, clientOf: (each) => federation.client(each), print, signal: ended.signal })
+    }
     await Promise.race([interrupted, federation.anyFailed()])
     print('\nStopping')
     return verified ? 0 : 1
   } finally {
+    ended.abort()
+    await demo
     await federation.stop()
   }
 }
@@ -169,6 +180,7 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   const [primary, other] = plan.datacenters
   if (!primary || !other) return
   options.print(`\n  ${HANSE} federation status`)
+  if (options.demoTraffic) options.print(`  ${HANSE} traffic`)
   options.print(`  ${HANSE} services register my-service.json`)
   options.print(`  ${HANSE} catalog nodes -datacenter ${other.name}`)
   options.print(`  dig @127.0.0.1 -p ${primary.ports.dns} hello-${other.name}.service.${other.name}.consul SRV`)

@@ -1,0 +1,44 @@
+/**
+ * `hanse up -demo-traffic`: makes a few calls per second through the mesh.
+ */
+import { messageOf, sleep, systemClock } from '#base'
+import { HttpClient } from '#client'
+import { type DemoRoute, DemoShop, randomMs } from './demo-shop.ts'
+import type { DatacenterPlan, LocalPlan } from './plan.ts'
+
+const CALL_TIMEOUT_MS = 3_000
+
+export interface DemoTrafficOptions {
+  /** Whether to add the shop. A federation that is kept must not be left with its services, tokens and intentions. */
+  readonly hasShop: boolean
+  /** Returns a client with the management token. */
+  readonly clientOf: (datacenter: DatacenterPlan) => HttpClient
+  readonly print: (line: string) => void
+  readonly signal: AbortSignal
+}
+
+/** Generates traffic until the signal aborts. Never rejects, because the federation is useful without the demo. */
+export async function runDemoTraffic(
+  plan: LocalPlan,
+  { hasShop, clientOf, print, signal }: DemoTrafficOptions,
+): Promise<void> {
+  const hellos = plan.datacenters.map(({ ports }) => keepCalling({ port: ports.upstream, perSecond: 1 }, signal))
+  const shop = new DemoShop(plan, clientOf, signal)
+  try {
+    if (hasShop) await Promise.all((await shop.start()).map((route) => keepCalling(route, signal)))
+  } catch (error) {
+    if (!signal.aborted) print(`WARNING: failed to start the demo shop: ${messageOf(error)}`)
+  }
+  await Promise.all([...hellos, shop.stopped()])
+}
+
+async function keepCalling({ port, perSecond }: DemoRoute, signal: AbortSignal): Promise<void> {
+  const client = new HttpClient({ address: `127.0.0.1:${port}` })
+  while (!signal.aborted) {
+    // Failed calls are part of the demo: the sidecars count them.
+    await sleep(systemClock, randomMs(1000 / perSecond), signal)
+      .then(() => client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }))
+      .catch(() => undefined)
+  }
+  client.close()
+}
