@@ -171,6 +171,7 @@ function noAgent(): AgentPort {
     leaf: refuse,
     proxyConfig: refuse,
     reportProxyStopping: refuse,
+    trafficRecorder: refuse,
     monitor: absent,
     events: { list: absent, onEvent: absent },
     federationStatus: absent,

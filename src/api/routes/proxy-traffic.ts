@@ -17,14 +17,15 @@ export function proxyTrafficRoute(agent: AgentPort): Route {
     // Authorize first, so that only a sidecar can make the server read and parse a report.
     const record = await agent.trafficRecorder(request.rest, request.token)
     if (!record) return bodylessResponse(204)
-    const { Samples } = decodeBody(TrafficReport, await request.body(MAX_REPORT_BYTES), {
+    const report = decodeBody(TrafficReport, await request.body(MAX_REPORT_BYTES), {
       type: 'TrafficReport',
       path: '',
     })
-    if (Samples.length > MAX_REPORT_SAMPLES) {
+    const samples = report.Samples ?? []
+    if (samples.length > MAX_REPORT_SAMPLES) {
       throw apiError('BAD_BODY', { problem: `a traffic report may have at most ${MAX_REPORT_SAMPLES} samples` })
     }
-    record(Samples)
+    record(samples)
     return EMPTY_RESPONSE
   })
   return { pattern: '/v1/internal/proxy-traffic/', methods: { PUT } }

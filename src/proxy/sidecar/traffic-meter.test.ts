@@ -68,7 +68,7 @@ async function get(port: number, path: string, agent: Agent | false = false): Pr
 
 /** Asserts that all of `count` requests took 200 ms. */
 function assertLatency(samples: readonly TrafficSample[], count: number): void {
-  const points = samples.flatMap(({ Latency }) => Latency)
+  const points = samples.flatMap(({ Latency }) => Latency ?? [])
   assert.equal(
     points.reduce((sum, { Count }) => sum + Count, 0),
     count,
