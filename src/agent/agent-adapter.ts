@@ -9,6 +9,7 @@ import { DCSpecificRequest, type GatewayTrafficRequest, type ProxiesReply, type 
 import { type CallOptions, proxies } from '#endpoints'
 import { type GossipPool, gossipError } from '#gossip'
 import type { ProxyConfigWatcher } from '#proxy-watch'
+import type { ServiceReader } from '#traffic'
 import { proxyKey } from '#traffic'
 import { agentError } from './agent-errors.ts'
 import { agentMember, agentSelf, agentVersion, hostInfo } from './agent-info.ts'
@@ -101,6 +102,10 @@ export class AgentAdapter implements AgentPort {
 
   host(): Readonly<Record<string, unknown>> {
     return hostInfo(this.#dependencies.clock)
+  }
+
+  trafficMetrics(reader: ServiceReader): string {
+    return this.#dependencies.core.traffic?.prometheusText(reader) ?? ''
   }
 
   members({ wan }: { readonly wan: boolean }): readonly AgentMember[] {

@@ -30,7 +30,7 @@ export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
     for (const { Latency } of group) sketch.merge(Latency)
     packer.length = 0
     sketch.pack(packer)
-    return { ...sum, Latency: Buffer.from(packer.bytes.subarray(0, packer.length)) }
+    return { ...sum, Latency: packer.length === 0 ? null : Buffer.from(packer.bytes.subarray(0, packer.length)) }
   })
 }
 

@@ -6,11 +6,12 @@ export { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'
 export { MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
 export {
-  type EdgeEnds,
   proxyKey,
   TRAFFIC_LIMITS,
   type TrafficReporter,
   type TrafficSink,
   TrafficStore,
 } from './store.ts'
+export type { EdgeEnds } from './tally.ts'
+export { type ServiceReader, TRAFFIC_METRICS } from './totals.ts'
 export { MAX_STEPS, MAX_WINDOW_MS, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from './windows.ts'

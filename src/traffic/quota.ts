@@ -7,11 +7,11 @@ import { splitQualifiedName } from '#base'
 export interface QuotaLimits {
   /** What one service may use. */
   readonly perService: number
-  /** Above this total, only services below their fair share get more, until the total is half as large again. */
+  /** Above this total, only services below their fair share get more, until the total is a quarter larger. */
   readonly total: number
 }
 
-const RESERVE = 1.5
+const RESERVE = 0.25
 
 /** What one service uses. */
 export interface Account {
@@ -25,8 +25,8 @@ export interface Account {
  */
 export class Quota {
   readonly #limits: QuotaLimits
-  /** The number of services that use something, by namespace. */
-  readonly #services = new Map<string, number>()
+  /** What each namespace uses, and how many of its services use something. */
+  readonly #namespaces = new Map<string, { used: number; services: number }>()
   used = 0
 
   constructor(limits: QuotaLimits) {
@@ -39,21 +39,24 @@ export class Quota {
 
   allows(account: Account, amount: number): boolean {
     const { perService, total } = this.#limits
-    if (account.used + amount > perService || this.used + amount > total * RESERVE) return false
+    if (account.used + amount > perService) return false
     if (this.used + amount <= total) return true
-    const known = this.#services.get(account.namespace) ?? 0
-    const namespaces = this.#services.size + (known === 0 ? 1 : 0)
-    return account.used + amount <= total / namespaces / (known + (account.used === 0 ? 1 : 0))
+    const namespace = this.#namespaces.get(account.namespace)
+    const share = total / (this.#namespaces.size + (namespace === undefined ? 1 : 0))
+    const services = (namespace?.services ?? 0) + (account.used === 0 ? 1 : 0)
+    // A namespace that is over its share leaves half of the reserve to the others, however many services it adds.
+    const reserve = (namespace?.used ?? 0) + amount <= share ? RESERVE : RESERVE / 2
+    return account.used + amount <= share / services && this.used + amount <= total * (1 + reserve)
   }
 
   /** @param amount - negative to give something back */
   charge(account: Account, amount: number): void {
-    const change = Number(account.used + amount > 0) - Number(account.used > 0)
+    const namespace = this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
+    if (namespace.services === 0) this.#namespaces.set(account.namespace, namespace)
+    namespace.services += Number(account.used + amount > 0) - Number(account.used > 0)
+    namespace.used += amount
     account.used += amount
     this.used += amount
-    if (change === 0) return
-    const services = (this.#services.get(account.namespace) ?? 0) + change
-    if (services === 0) this.#services.delete(account.namespace)
-    else this.#services.set(account.namespace, services)
+    if (namespace.services === 0) this.#namespaces.delete(account.namespace)
   }
 }

@@ -30,8 +30,8 @@ export const hasValidNumbers = (sample: TrafficSample): boolean =>
   isCount(sample.OpenConnections) &&
   isCount(sample.BytesSent) &&
   isCount(sample.BytesReceived) &&
-  sample.Latency.length <= MAX_LATENCY_POINTS &&
-  sample.Latency.every(({ Ms, Count }) => isCount(Ms) && isCount(Count))
+  (sample.Latency?.length ?? 0) <= MAX_LATENCY_POINTS &&
+  (sample.Latency ?? []).every(({ Ms, Count }) => isCount(Ms) && isCount(Count))
 
 /**
  * Fills a tally from a valid sample.
@@ -56,7 +56,7 @@ export function fillTally(tally: Tally, sample: TrafficSample, offset: number): 
   counts[AT.BytesReceived] = Math.round(sample.BytesReceived)
   counts[AT.DeniedAtCaller] = Math.round(sample.Denied)
   let carry = offset
-  for (const { Ms, Count } of sample.Latency) {
+  for (const { Ms, Count } of sample.Latency ?? []) {
     const whole = Math.floor(carry + Count)
     carry += Count - whole
     tally.latency.add(Ms, whole)

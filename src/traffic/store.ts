@@ -8,7 +8,8 @@ import { History } from './history.ts'
 import { Packer } from './packing.ts'
 import { type Account, Quota, type QuotaLimits } from './quota.ts'
 import { fillTally, hasValidNumbers, isValidEnd, MAX_REPORT_SAMPLES } from './samples.ts'
-import { AT, COUNTS, type Counts, Tally } from './tally.ts'
+import { AT, COUNTS, type Counts, type EdgeEnds, Tally } from './tally.ts'
+import { type Series, type SeriesLimits, type ServiceReader, TrafficTotals, trafficPrometheusText } from './totals.ts'
 import { REPORT_INTERVAL_MS } from './windows.ts'
 
 /** An authenticated proxy. Neither name may come from its report. */
@@ -33,11 +34,8 @@ export interface TrafficSink {
   reportDenials(service: string, samples: readonly TrafficSample[]): void
 }
 
-/** The two ends of an edge. */
-export type EdgeEnds = Pick<EdgeTally, 'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'>
-
 /** The limits of a `TrafficStore`. */
-export interface TrafficLimits {
+export interface TrafficLimits extends SeriesLimits {
   readonly edges: QuotaLimits
   /** The size of the packed history. */
   readonly bytes: QuotaLimits
@@ -51,6 +49,8 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
   edges: { perService: 2000, total: 100_000 },
   bytes: { perService: 16 * MIB, total: 256 * MIB },
   proxies: { perService: 20_000, total: 100_000 },
+  edgeSeries: { perService: 500, total: 2000 },
+  destinationSeries: { perService: 500, total: 800 },
 }
 
 /** The arguments of a `TrafficStore`. */
@@ -59,12 +59,18 @@ export interface TrafficStoreOptions {
   readonly wallMs: () => number
   /** Called for each dropped sample, for a metric. */
   readonly onDropped?: (reason: 'invalid' | 'limit') => void
+  /** Called when a service reports of which the store has nothing, so that the owner can start to call `expire`. */
+  readonly onNewService?: () => void
   readonly limits?: TrafficLimits
 }
 
 /** How long a proxy counts as reporting after its last report. */
 const PROXY_TIMEOUT_MS = 3 * REPORT_INTERVAL_MS
+/** What the store needs to remember one proxy's open connections to one peer. */
+const OPEN_ENTRY_BYTES = 16
 const GOLDEN_RATIO = 0.6180339887498949
+
+type Resource = 'edges' | 'bytes' | 'proxies'
 
 interface Service {
   readonly name: string
@@ -77,6 +83,7 @@ interface Edge extends EdgeEnds {
   readonly id: number
   readonly key: string
   readonly service: Service
+  readonly series: Series
   bytes: number
   /** The sum of the open connections in the latest report of each proxy. */
   open: number
@@ -96,7 +103,8 @@ const detached = (text: string): string => Buffer.from(text).toString()
 /** Keeps the traffic that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly #options: TrafficStoreOptions
-  readonly #quotas: Readonly<Record<keyof TrafficLimits, Quota>>
+  readonly #quotas: Readonly<Record<Resource, Quota>>
+  readonly #totals: TrafficTotals
   readonly #services = new Map<string, Service>()
   /** In the order of their IDs. */
   readonly #edges = new Set<Edge>()
@@ -111,7 +119,8 @@ export class TrafficStore implements TrafficSink {
   #truncatedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: TrafficStoreOptions) {
-    const { edges, bytes, proxies } = options.limits ?? TRAFFIC_LIMITS
+    const { edges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
+    this.#totals = new TrafficTotals(series)
     this.#options = options
     this.#quotas = { edges: new Quota(edges), bytes: new Quota(bytes), proxies: new Quota(proxies) }
   }
@@ -181,8 +190,14 @@ export class TrafficStore implements TrafficSink {
     }))
   }
 
+  /** Returns the counters of the edges that a token may read, in the Prometheus text format. */
+  prometheusText(reader: ServiceReader): string {
+    this.expire()
+    return trafficPrometheusText(this.#totals.all(), reader)
+  }
+
   /** What the store holds, for metrics. If all are 0, it needs no further calls of `expire`. */
-  get usage(): Record<keyof TrafficLimits, number> {
+  get usage(): Record<Resource, number> {
     const { edges, bytes, proxies } = this.#quotas
     return { edges: edges.used, bytes: bytes.used, proxies: proxies.used }
   }
@@ -204,9 +219,17 @@ export class TrafficStore implements TrafficSink {
   #service(name: string): Service {
     let service = this.#services.get(name)
     if (service === undefined) {
-      const accounts = { edges: Quota.account(name), bytes: Quota.account(name), proxies: Quota.account(name) }
+      const account = () => Quota.account(name)
+      const accounts = {
+        edges: account(),
+        bytes: account(),
+        proxies: account(),
+        edgeSeries: account(),
+        destinationSeries: account(),
+      }
       service = { name, edges: new Map(), accounts }
       this.#services.set(name, service)
+      this.#options.onNewService?.()
     }
     return service
   }
@@ -242,11 +265,13 @@ export class TrafficStore implements TrafficSink {
     }
     edge ??= this.#newEdge(service, detached(key))
     edge.offset = (edge.offset + GOLDEN_RATIO) % 1
+    edge.series.add(sample, tally)
     const open = tally.counts[AT.OpenConnections] ?? 0
     if (open > 0) {
       proxy?.openEdges.push(edge)
       proxy?.openCounts.push(open)
       edge.open += open
+      bytes.charge(service.accounts.bytes, OPEN_ENTRY_BYTES)
     }
     tally.counts[AT.OpenConnections] = edge.open
     this.#history.add(edge, tally)
@@ -255,18 +280,29 @@ export class TrafficStore implements TrafficSink {
   #newEdge(service: Service, key: string): Edge {
     const [datacenter = '', peer = ''] = key.slice(1).split('\0')
     const isInbound = key.startsWith('<')
+    const Source = isInbound ? peer : service.name
+    const SourceDatacenter = isInbound ? datacenter : this.#options.datacenter
+    const Destination = isInbound ? service.name : peer
+    const DestinationDatacenter = isInbound ? this.#options.datacenter : datacenter
+    const series = this.#totals.acquire(
+      { Source, SourceDatacenter, Destination, DestinationDatacenter },
+      service.accounts,
+    )
+    const id = ++this.#lastId
     const edge = {
-      Source: isInbound ? peer : service.name,
-      SourceDatacenter: isInbound ? datacenter : this.#options.datacenter,
-      Destination: isInbound ? service.name : peer,
-      DestinationDatacenter: isInbound ? this.#options.datacenter : datacenter,
-      id: ++this.#lastId,
+      Source,
+      SourceDatacenter,
+      Destination,
+      DestinationDatacenter,
+      id,
       key,
       service,
+      series,
       bytes: 0,
       open: 0,
       offset: 0.5,
     }
+    series.edges.add(edge)
     service.edges.set(key, edge)
     this.#edges.add(edge)
     this.#quotas.edges.charge(service.accounts.edges, 1)
@@ -277,6 +313,7 @@ export class TrafficStore implements TrafficSink {
   #closeConnections(proxy: Proxy): Set<Edge> {
     const { openEdges, openCounts } = proxy
     for (const [at, edge] of openEdges.entries()) edge.open = Math.max(0, edge.open - (openCounts[at] ?? 0))
+    this.#quotas.bytes.charge(proxy.service.accounts.bytes, -openEdges.length * OPEN_ENTRY_BYTES)
     proxy.openEdges = []
     proxy.openCounts = []
     return new Set(openEdges)
@@ -299,6 +336,7 @@ export class TrafficStore implements TrafficSink {
     if (edge.bytes > 0) return
     service.edges.delete(edge.key)
     this.#edges.delete(edge)
+    this.#totals.release(edge.series, edge)
     this.#quotas.edges.charge(service.accounts.edges, -1)
     this.#forgetIfUnused(service)
   }

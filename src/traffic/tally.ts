@@ -5,6 +5,9 @@ import type { EdgeTally } from '#codec'
 import type { Packer, Unpacker } from './packing.ts'
 import { LatencySketch } from './sketch.ts'
 
+/** The two ends of an edge. */
+export type EdgeEnds = Pick<EdgeTally, 'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'>
+
 /** The counts that only the caller's proxy knows. */
 export const CALLER_COUNTS = [
   'OpenConnections',

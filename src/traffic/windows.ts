@@ -13,12 +13,12 @@ export const REPORT_INTERVAL_MS = 5 * SECOND_MS
 /** The longest window of a query. */
 export const MAX_WINDOW_MS = 60 * MINUTE_MS
 
-const COARSEST = { slotMs: 2 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
+const COARSEST = { slotMs: 3 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
 
 /** Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the one before. */
 export const TIERS = [
   { slotMs: SECOND_MS, ageMs: MINUTE_MS + 2 * SECOND_MS },
-  { slotMs: 15 * SECOND_MS, ageMs: 5 * MINUTE_MS + 2 * SECOND_MS },
+  { slotMs: 20 * SECOND_MS, ageMs: 5 * MINUTE_MS + 2 * SECOND_MS },
   { slotMs: MINUTE_MS, ageMs: 15 * MINUTE_MS + 2 * SECOND_MS },
   COARSEST,
 ] as const

@@ -1,22 +1,44 @@
 /**
- * Creates the store of the traffic that this server's proxies report.
+ * Creates the store of the traffic that this server's proxies report, and keeps its metrics.
  */
+import type { Timer } from '#base'
 import { TrafficStore } from '#traffic'
 import type { ComponentStack } from '../component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** Reports and queries make the store free old data. This interval applies once both have stopped. */
-const EXPIRY_INTERVAL_MS = 60_000
+/** How often the store frees old data even if nothing reports or reads. The timer runs only while it has any. */
+const EXPIRY_INTERVAL_MS = 10_000
 
 /** Returns undefined if `traffic.enabled` is false. */
 export function startTrafficStore(
   { config }: CoreOptions,
-  { clock }: CoreDependencies,
+  { clock, metrics }: CoreDependencies,
   started: ComponentStack,
 ): TrafficStore | undefined {
   if (!config.collectsTraffic) return undefined
-  const store = new TrafficStore({ datacenter: config.datacenter, wallMs: () => clock.wallMs() })
-  const expiry = clock.every(EXPIRY_INTERVAL_MS, () => store.expire())
-  started.add(expiry, (timer) => timer.cancel())
+  let timer: Timer | undefined
+  let isStopped = false
+  const expire = () => {
+    store.expire()
+    const { proxies, edges, bytes } = store.usage
+    metrics.gauge('hanse.traffic.proxies', proxies)
+    metrics.gauge('hanse.traffic.stored_edges', edges)
+    metrics.gauge('hanse.traffic.stored_bytes', bytes)
+    if (proxies + edges > 0) return
+    timer?.cancel()
+    timer = undefined
+  }
+  const store = new TrafficStore({
+    datacenter: config.datacenter,
+    wallMs: () => clock.wallMs(),
+    onNewService: () => {
+      if (!isStopped) timer ??= clock.every(EXPIRY_INTERVAL_MS, expire)
+    },
+    onDropped: (reason) => metrics.count('hanse.traffic.dropped_samples', 1, { reason }),
+  })
+  started.add(store, () => {
+    isStopped = true
+    timer?.cancel()
+  })
   return store
 }

@@ -71,7 +71,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     },
     {
       pattern: '/v1/agent/metrics',
-      methods: { GET: guard(needs.agentRead, metricsHandler(agent, snapshot)) },
+      methods: { GET: guard(needs.agentRead, metricsHandler(context, agent, snapshot)) },
       rejectsParams: 'nothing',
     },
     {
@@ -164,10 +164,13 @@ function membersHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-function metricsHandler(agent: AgentPort, snapshot: () => unknown): Handler {
-  return call((request) => {
+function metricsHandler(context: RouteContext, agent: AgentPort, snapshot: () => unknown): Handler {
+  return call(async (request) => {
     if (!isForPrometheus(request)) return jsonResponse(snapshot(), request.pretty)
-    return agent.prometheusRetentionMs > 0 ? prometheusResponse(agent) : PROMETHEUS_OFF
+    if (agent.prometheusRetentionMs <= 0) return PROMETHEUS_OFF
+    // The traffic series name services, which `agent:read` alone does not reveal.
+    const { allows } = await requestPermissions(context, request)
+    return prometheusResponse(prometheusText(agent.metrics) + agent.trafficMetrics(allows))
   })
 }
 
@@ -189,9 +192,9 @@ const PROMETHEUS_OFF: ApiResponse = {
   body: NO_BODY,
 }
 
-function prometheusResponse(agent: AgentPort): ApiResponse {
+function prometheusResponse(text: string): ApiResponse {
   const headers = [...API_HEADERS, 'Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
-  return { status: 200, headers, body: Buffer.from(prometheusText(agent.metrics)) }
+  return { status: 200, headers, body: Buffer.from(text) }
 }
 
 /** Starts a streaming response. */

@@ -179,6 +179,7 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
     host: () => ({}),
     metrics,
     prometheusRetentionMs: 0,
+    trafficMetrics: () => '',
     members: () => [MEMBER],
     join: refuse,
     leave: refuse,

@@ -1,0 +1,70 @@
+/**
+ * Merging the tallies of several servers into figures.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { decode, EdgeTally, encode } from '#codec'
+import { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'
+import { MAX_SKETCH_BYTES } from './sketch.ts'
+import { MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
+
+const ENDS = { Source: 'web', SourceDatacenter: 'dc1', Destination: 'api', DestinationDatacenter: 'dc2' }
+const tally = (fields: Partial<EdgeTally>) => EdgeTally.of({ ...ENDS, ...fields })
+
+function outcome(...parts: Partial<EdgeTally>[]) {
+  const { Requests, Errors, Denied, SuccessRate } = figuresOf(mergeTallies(parts.map(tally)), MINUTE_MS)
+  return [Requests, Errors, Denied, SuccessRate]
+}
+
+test('the parts of several servers give the same figures as one server with all reports', () => {
+  const whole = new StoreFixture()
+  const parts = [1, 2, 3].flatMap((at) => {
+    const server = new StoreFixture()
+    const Latency = [{ Ms: 10 ** at, Count: 1000 / 5 ** at }]
+    const samples = [sample('api', { Requests: 1000 / 5 ** at, Errors: at, OpenConnections: at, Latency })]
+    for (const each of [server, whole]) each.report('web', samples, `proxy-${at}`)
+    return server.read().tallies.map((each) => decode(EdgeTally, encode(EdgeTally, each)))
+  })
+  const expected = whole.figures()
+  assert.deepEqual([expected.Requests, expected.Errors, expected.OpenConnections], [248, 6, 6])
+  assert.deepEqual(figuresOf(mergeTallies(parts), MINUTE_MS), expected)
+  assert.deepEqual(mergeTallies(parts.toReversed()), mergeTallies(parts))
+})
+
+test('a denial counts once, and not as an error', () => {
+  const denied = { DeniedAtCallee: 4, DeniedRequests: 4 }
+  assert.deepEqual(outcome({ Requests: 10, Errors: 1 }, denied), [10, 1, 4, 0.5])
+  assert.deepEqual(outcome({ Requests: 4, Errors: 4 }, { DeniedAtCallee: 4 }), [4, 0, 4, 0], 'closed connections')
+  assert.deepEqual(outcome(denied), [4, 0, 4, 0], 'the caller does not report')
+  assert.deepEqual(outcome({ DeniedAtCaller: 3 }, { DeniedAtCallee: 3 }), [0, 0, 3, null], 'TCP')
+  assert.deepEqual(outcome({ Requests: 6, DeniedAtCaller: 2 }), [8, 0, 2, 0.75], 'allowed in the period')
+})
+
+test("one caller's denials do not hide another caller's errors or lower its success rate", () => {
+  const other = { Source: 'cron', Requests: 10, Errors: 5 }
+  assert.deepEqual(outcome({ DeniedAtCallee: 10, DeniedRequests: 10 }, other), [20, 5, 10, 0.25])
+  assert.deepEqual(outcome({ DeniedAtCallee: 10 }, other), [10, 5, 10, 0.5])
+})
+
+test('a datacenter speaks only of its own calls and its own denials', () => {
+  const claim = tally({ Requests: 5, DeniedAtCallee: 2, Latency: Buffer.of(10) })
+  assert.deepEqual(talliesOfDatacenter([claim], 'dc1', 1), [{ ...claim, DeniedAtCallee: 0 }])
+  assert.deepEqual(talliesOfDatacenter([claim], 'dc2', 1), [tally({ DeniedAtCallee: 2 })])
+  assert.deepEqual(talliesOfDatacenter([claim], 'dc3', 1), [])
+  assert.deepEqual(talliesOfDatacenter([tally({ Requests: 5 })], 'dc2', 1), [])
+})
+
+test('malformed tallies are dropped, and huge counts still encode', () => {
+  const malformed = [
+    { Step: 1 },
+    { Source: '' },
+    { Destination: 'a\u001b[2J' },
+    { Requests: -1 },
+    { Errors: 2 ** 60 },
+    { Latency: Buffer.alloc(MAX_SKETCH_BYTES + 1) },
+  ]
+  assert.deepEqual(talliesOfDatacenter(malformed.map(tally), 'dc1', 1), [])
+  const huge = tally({ Requests: Number.MAX_SAFE_INTEGER })
+  const merged = mergeTallies([huge, huge]).map((each) => decode(EdgeTally, encode(EdgeTally, each)))
+  assert.deepEqual(merged, [huge])
+})

@@ -1,0 +1,50 @@
+/**
+ * A traffic store with a clock that the test moves.
+ */
+import { type TrafficFigures, TrafficSample } from '#codec'
+import { figuresOf, mergeTallies } from '../figures.ts'
+import { TRAFFIC_LIMITS, type TrafficLimits, TrafficStore } from '../store.ts'
+import { windowBounds } from '../windows.ts'
+
+export const MINUTE_MS = 60_000
+export const EVERYTHING = { serviceRead: () => true, serviceReadAll: () => true }
+
+export const sample = (Peer: string, fields: Partial<TrafficSample> = { Requests: 1 }): TrafficSample =>
+  TrafficSample.of({ Peer, ...fields })
+
+export class StoreFixture {
+  /** Not on the boundary of any slot. */
+  nowMs = 1_800_000_037_250
+  readonly dropped: string[] = []
+  readonly store: TrafficStore
+
+  constructor(limits: Partial<TrafficLimits> = {}, datacenter = 'dc1') {
+    this.store = new TrafficStore({
+      datacenter,
+      wallMs: () => this.nowMs,
+      onDropped: (reason) => this.dropped.push(reason),
+      limits: { ...TRAFFIC_LIMITS, ...limits },
+    })
+  }
+
+  report(service: string, samples: readonly TrafficSample[], proxy = 'node/proxy'): void {
+    this.store.report({ service, proxy }, samples)
+  }
+
+  /** Waits a second, so that all reports are readable. */
+  read(windowMs = MINUTE_MS) {
+    this.nowMs += 1000
+    const bounds = windowBounds(this.nowMs, windowMs)
+    return { ...this.store.read(bounds), durationMs: bounds[1] - bounds[0] }
+  }
+
+  /** Returns the sum of all edges. */
+  figures(windowMs = MINUTE_MS): TrafficFigures {
+    const { tallies, durationMs } = this.read(windowMs)
+    return figuresOf(mergeTallies(tallies), durationMs)
+  }
+
+  edges(): string[] {
+    return this.read().tallies.map(({ Source, Destination }) => `${Source}>${Destination}`)
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Counters for Prometheus: the traffic of each edge since this server first saw it, with a bounded number of series.
+ *
+ * An edge keeps the series that it was first given, so no counter ever decreases. A series ends when its edges have
+ * left the store, after an hour without traffic.
+ */
+import { splitQualifiedName } from '#base'
+import type { TrafficSample } from '#codec'
+import { type Account, Quota, type QuotaLimits } from './quota.ts'
+import { AT, COUNTS, type EdgeEnds, type Tally } from './tally.ts'
+
+/** Stands for the names of edges that are beyond the limit. */
+export const OTHER = '(other)'
+
+/** The upper bounds of the latency histogram, in milliseconds. */
+const BOUNDS_MS = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, Number.POSITIVE_INFINITY]
+const MS_PER_S = 1000
+
+/** The counters of one set of labels. */
+export class Series {
+  readonly ends: EdgeEnds
+  readonly labels: string
+  readonly counts = new Float64Array(COUNTS.length)
+  readonly buckets = new Float64Array(BOUNDS_MS.length)
+  /** The edges that add to this series, with their open connections. */
+  readonly edges = new Set<{ readonly open: number }>()
+  /** Gives the series back to the quota that it came from. */
+  readonly refund: () => void
+  sumMs = 0
+  /** False while only the callee has reported. */
+  hasCaller = false
+
+  constructor(ends: EdgeEnds, labels: string, refund: () => void) {
+    this.ends = ends
+    this.labels = labels
+    this.refund = refund
+  }
+
+  add({ IsInbound, Latency }: TrafficSample, { counts }: Tally): void {
+    for (let at = 0; at < counts.length; at++) this.counts[at] = (this.counts[at] ?? 0) + (counts[at] ?? 0)
+    if (IsInbound) return
+    this.hasCaller = true
+    for (const { Ms, Count } of Latency ?? []) {
+      let at = 0
+      while (Ms > (BOUNDS_MS[at] ?? Ms)) at++
+      this.buckets[at] = (this.buckets[at] ?? 0) + Count
+      this.sumMs += Ms * Count
+    }
+  }
+}
+
+const quoted = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')}"`
+
+function endLabels(end: string, service: string, datacenter: string): string {
+  const namespace = service === OTHER ? OTHER : splitQualifiedName(service).namespace
+  return `${end}=${quoted(service)},${end}_namespace=${quoted(namespace)},${end}_datacenter=${quoted(datacenter)}`
+}
+
+const labelsOf = (ends: EdgeEnds): string =>
+  `${endLabels('source', ends.Source, ends.SourceDatacenter)},${endLabels('destination', ends.Destination, ends.DestinationDatacenter)}`
+
+/** The limits of `TrafficTotals`. */
+export interface SeriesLimits {
+  /** Edges with a series of their own. */
+  readonly edgeSeries: QuotaLimits
+  /** Destinations with a series for the sum of their further callers. */
+  readonly destinationSeries: QuotaLimits
+}
+
+/** Assigns edges to series. */
+export class TrafficTotals {
+  readonly #quotas: Readonly<Record<keyof SeriesLimits, Quota>>
+  readonly #series = new Map<string, Series>()
+
+  constructor({ edgeSeries, destinationSeries }: SeriesLimits) {
+    this.#quotas = { edgeSeries: new Quota(edgeSeries), destinationSeries: new Quota(destinationSeries) }
+  }
+
+  all(): Iterable<Series> {
+    return this.#series.values()
+  }
+
+  /**
+   * Returns the series for a new edge. Beyond the limit, the source is given up first, because alerts need the sum of
+   * each destination.
+   *
+   * @param accounts - those of the reporting service
+   */
+  acquire(ends: EdgeEnds, accounts: Readonly<Record<keyof SeriesLimits, Account>>): Series {
+    const toDestination = { ...ends, Source: OTHER, SourceDatacenter: OTHER }
+    const rest = { ...toDestination, Destination: OTHER, DestinationDatacenter: OTHER }
+    return (
+      this.#within(ends, this.#quotas.edgeSeries, accounts.edgeSeries) ??
+      this.#within(toDestination, this.#quotas.destinationSeries, accounts.destinationSeries) ??
+      this.#series.get(labelsOf(rest)) ??
+      this.#create(rest, () => {})
+    )
+  }
+
+  release(series: Series, edge: { readonly open: number }): void {
+    series.edges.delete(edge)
+    if (series.edges.size > 0) return
+    this.#series.delete(series.labels)
+    series.refund()
+  }
+
+  #within(ends: EdgeEnds, quota: Quota, account: Account): Series | undefined {
+    const known = this.#series.get(labelsOf(ends))
+    if (known !== undefined || !quota.allows(account, 1)) return known
+    quota.charge(account, 1)
+    return this.#create(ends, () => quota.charge(account, -1))
+  }
+
+  #create(ends: EdgeEnds, refund: () => void): Series {
+    const series = new Series(ends, labelsOf(ends), refund)
+    this.#series.set(series.labels, series)
+    return series
+  }
+}
+
+/** One line of a metric: what follows the name, further labels, and the value. */
+type Line = readonly [suffix: string, labels: string, value: number]
+
+/** A Prometheus metric of traffic. */
+export interface TrafficMetric {
+  readonly name: string
+  readonly type: 'counter' | 'gauge' | 'histogram'
+  readonly help: string
+  readonly lines: (series: Series) => readonly Line[]
+}
+
+const isHttp = (series: Series): boolean => series.counts[AT.Requests] !== 0
+const hasCaller = (series: Series): boolean => series.hasCaller
+
+function counter(name: string, at: number, applies: (series: Series) => boolean, help: string): TrafficMetric {
+  return { name, type: 'counter', help, lines: (series) => (applies(series) ? [['', '', series.counts[at] ?? 0]] : []) }
+}
+
+const BUCKET_LABELS = BOUNDS_MS.map((ms) => `,le="${Number.isFinite(ms) ? ms / MS_PER_S : '+Inf'}"`)
+
+function histogramLines(series: Series): Line[] {
+  if (!isHttp(series)) return []
+  let count = 0
+  const buckets = BUCKET_LABELS.map((label, at): Line => {
+    count += series.buckets[at] ?? 0
+    return ['_bucket', label, Math.round(count)]
+  })
+  return [...buckets, ['_sum', '', series.sumMs / MS_PER_S], ['_count', '', Math.round(count)]]
+}
+
+function denialLines(series: Series): Line[] {
+  const atCallee = series.counts[AT.DeniedAtCallee] ?? 0
+  const lines: Line[] = atCallee > 0 ? [['', ',reporter="destination"', atCallee]] : []
+  if (series.hasCaller) lines.push(['', ',reporter="source"', series.counts[AT.DeniedAtCaller] ?? 0])
+  return lines
+}
+
+/** The metrics that `trafficPrometheusText` writes. */
+export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
+  counter('hanse_traffic_requests_total', AT.Requests, isHttp, 'HTTP and gRPC requests.'),
+  counter('hanse_traffic_errors_total', AT.Errors, isHttp, 'Requests that got a 5xx response or no response.'),
+  {
+    name: 'hanse_traffic_request_duration_seconds',
+    type: 'histogram',
+    help: "Latency of requests, as the caller's proxy saw it.",
+    lines: histogramLines,
+  },
+  {
+    name: 'hanse_traffic_denied_total',
+    type: 'counter',
+    help: 'Requests, or TCP connections, that an intention denied.',
+    lines: denialLines,
+  },
+  counter('hanse_traffic_connections_total', AT.Connections, hasCaller, 'Connections that were opened.'),
+  counter('hanse_traffic_failed_connections_total', AT.FailedConnections, hasCaller, 'Failed connection attempts.'),
+  {
+    name: 'hanse_traffic_open_connections',
+    type: 'gauge',
+    help: 'Connections that are open.',
+    lines: (series) => (series.hasCaller ? [['', '', [...series.edges].reduce((sum, { open }) => sum + open, 0)]] : []),
+  },
+  counter('hanse_traffic_sent_bytes_total', AT.BytesSent, hasCaller, 'Bytes from the caller to the callee.'),
+  counter('hanse_traffic_received_bytes_total', AT.BytesReceived, hasCaller, 'Bytes from the callee to the caller.'),
+]
+
+/** The services that a token may read. */
+export interface ServiceReader {
+  serviceRead(name: string): boolean
+  serviceReadAll(): boolean
+}
+
+/**
+ * Formats the series of which the token may read both ends, in the Prometheus text format. Other callers are left out,
+ * not summed: such a sum would decrease whenever one of them expires, which Prometheus takes for a restart.
+ */
+export function trafficPrometheusText(all: Iterable<Series>, reader: ServiceReader): string {
+  const reads = (name: string) => (name === OTHER ? reader.serviceReadAll() : reader.serviceRead(name))
+  const shown = [...all].filter(({ ends }) => reads(ends.Source) && reads(ends.Destination))
+  let text = ''
+  for (const { name, type, help, lines } of TRAFFIC_METRICS) {
+    let body = ''
+    for (const series of shown) {
+      for (const [suffix, labels, value] of lines(series))
+        body += `${name}${suffix}{${series.labels}${labels}} ${value}\n`
+    }
+    if (body !== '') text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${body}`
+  }
+  return text
+}
