@@ -2,6 +2,7 @@
  * Generates docs/reference/metrics.md. The names come from the source code, the descriptions from metric-table.ts.
  */
 import { Metrics } from '#base'
+import { TRAFFIC_METRICS } from '#traffic'
 import { prometheusText } from '../../src/api/routes/metrics.ts'
 import { METRIC_SECTIONS, type Metric, type MetricType, UNEXPORTED } from './metric-table.ts'
 import { code, differences, page, type Reference, sources, table } from './reference.ts'
@@ -62,7 +63,7 @@ export function metricReference(): Reference {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
   const text = page('Metrics', 'metric-table.ts', [
     `Each server serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
-[Metrics](../operating/troubleshooting.md#metrics). Request metrics for your services come from [Envoy](../operating/envoy.md#metrics-and-traces).`,
+[Metrics](../operating/troubleshooting.md#metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../operating/envoy.md#metrics-and-traces) has more detail for each proxy.`,
     `- Names that start with \`consul.\` are the same as in Consul. Names that start with \`hanse.\` exist only in Hanse.
 - A series appears when it is first recorded, so a counter is absent, not 0, until its first event.
 - Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.
@@ -75,8 +76,14 @@ export function metricReference(): Reference {
         Object.entries(metrics).map(([name, metric]) => [code(name), code(prometheusName(name)), ...cells(metric)]),
       ),
     ]),
+    '## Traffic between services',
+    'These metrics exist only in the Prometheus format. [Traffic in Prometheus](../traffic/prometheus.md) describes their labels and limits.',
+    table(
+      ['Prometheus name', 'Type', 'Meaning'],
+      TRAFFIC_METRICS.map(({ name, type, help }) => [code(name), type, help]),
+    ),
     '## Built-in proxies',
-    'The built-in sidecar and mesh gateway count the following events, but have no metrics endpoint. Run Envoy if you need proxy metrics.',
+    'The built-in sidecar and mesh gateway count the following events, but have no metrics endpoint. Run Envoy if you need metrics for each proxy.',
     table(
       ['Metric', 'Type', 'Labels', 'Meaning'],
       Object.entries(UNEXPORTED).map(([name, metric]) => [code(name), ...cells(metric)]),

@@ -62,7 +62,7 @@ async function startPrometheus(): Promise<void> {
 
 /** Substitutes the dashboard variables, as Grafana would. */
 const filledIn = (text: string) =>
-  text.replaceAll('$__rate_interval', RATE_INTERVAL).replaceAll(/"\$(datacenter|service)"/g, '".*"')
+  text.replaceAll('$__rate_interval', RATE_INTERVAL).replaceAll(/"\$(datacenter|service|destination)"/g, '".*"')
 
 async function ask(path: string, parameters: Readonly<Record<string, string>>): Promise<unknown> {
   const { status, body } = await prometheus.request('GET', `${path}?${new URLSearchParams(parameters)}`)

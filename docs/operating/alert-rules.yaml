@@ -1,0 +1,104 @@
+# Prometheus alert rules for Hanse. They need only the servers' metrics: see ../traffic/prometheus.md.
+groups:
+  - name: hanse-traffic
+    rules:
+      - alert: HanseServiceErrors
+        expr: |
+          sum by (destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_errors_total[5m]))
+            / (sum by (destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_requests_total[5m])) > 0.1)
+            > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.destination }} in {{ $labels.destination_datacenter }} fail"
+      - alert: HanseServiceSlow
+        expr: |
+          histogram_quantile(0.99, sum by (le, destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_request_duration_seconds_bucket[5m]))) > 1
+            and sum by (destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_requests_total[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The 99th percentile of the latency of {{ $labels.destination }} in {{ $labels.destination_datacenter }} is {{ $value | humanizeDuration }}"
+      - alert: HanseConnectionsFailing
+        expr: |
+          sum by (destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_failed_connections_total[5m]))
+            > 0.05 * sum by (destination, destination_namespace, destination_datacenter) (rate(hanse_traffic_connections_total[5m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Connections to {{ $labels.destination }} in {{ $labels.destination_datacenter }} fail"
+      # Both proxies may report one denial. The range is shorter than `for`, so that a single denial does not fire.
+      - alert: HanseCallsDenied
+        expr: |
+          max without (reporter) (
+            sum by (source, source_datacenter, destination, destination_namespace, destination_datacenter, reporter) (rate(hanse_traffic_denied_total[5m]))
+          ) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Intentions deny calls from {{ $labels.source }} in {{ $labels.source_datacenter }} to {{ $labels.destination }} in {{ $labels.destination_datacenter }}"
+      - alert: HanseTrafficDropped
+        expr: rate(hanse_traffic_dropped_samples[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} drops traffic samples ({{ $labels.reason }}), so its figures are incomplete"
+
+  # These rules assume one Prometheus per cluster.
+  - name: hanse-servers
+    rules:
+      - alert: HanseNoLeader
+        expr: max(consul_server_isLeader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The servers have no leader"
+      - alert: HanseDatacenterUnreachable
+        expr: hanse_federation_reachable == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The datacenter {{ $labels.datacenter }} is unreachable"
+      - alert: HanseSecondaryDegraded
+        expr: hanse_federation_degraded == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A secondary cannot reach or replicate from the primary"
+      - alert: HanseReplicationBehind
+        expr: hanse_replication_lag_seconds > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "Replication is behind"
+      - alert: HanseFederationProblems
+        expr: hanse_federation_problems > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "hanse federation status reports a problem"
+      - alert: HanseEnvoyRejectedConfig
+        expr: hanse_proxies_refusals > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Envoy rejected its configuration (NACK)"
+      - alert: HanseStoreFailing
+        expr: increase(hanse_store_failed[5m]) > 0 or (hanse_store_failed unless hanse_store_failed offset 5m)
+        labels: { severity: critical }
+        annotations:
+          summary: "Store operations are failing"
+      - alert: HanseRootCAExpiring
+        expr: consul_mesh_active_root_ca_expiry < 90 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The root CA expires within 90 days"
+      - alert: HanseSigningCAExpiring
+        expr: consul_mesh_active_signing_ca_expiry < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The signing CA expires within 30 days"
+      - alert: HanseServerCertificateExpiring
+        expr: consul_agent_tls_cert_expiry < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A server certificate expires within 30 days"
