@@ -56,6 +56,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'data_plane',
     ),
     'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
+    'hanse.traffic.streams_refused': counter(
+      "Envoys' report streams that were ended for an invalid token, a malformed report or a limit.",
+    ),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
   },

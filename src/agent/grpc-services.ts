@@ -1,8 +1,8 @@
 /**
- * Wires up the gRPC services that proxies use: xDS and the dataplane services.
+ * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { DELTA_PATH, loadXdsHandlers } from '#xds'
+import { ACCESS_LOG_PATH, DELTA_PATH, loadXdsHandlers, METRICS_PATH } from '#xds'
 import type { ComponentStack } from './component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
@@ -13,6 +13,8 @@ import type { HttpAndDnsServers } from './user-servers.ts'
 /** A handler that may have to wait before it starts. */
 type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>>)
 
+const REPORT_PATHS: ReadonlySet<string> = new Set([METRICS_PATH, ACCESS_LOG_PATH])
+
 /**
  * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because such a fallback
  * would let anyone fetch the private keys of mesh services.
@@ -21,22 +23,30 @@ type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>
  */
 export function startGrpcServices(
   options: CoreOptions,
-  { clock, logSink }: CoreDependencies,
-  { grpc, endpoints, state }: ServerCore,
+  { clock, logSink, metrics }: CoreDependencies,
+  { grpc, endpoints, state, traffic }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
-    const { dataplaneServices, LoginRenewal, ResourceEncoder, serveDelta } = await loadXdsHandlers()
+    const { dataplaneServices, EnvoyCollector, LoginRenewal, ReportStreams, ResourceEncoder, serveDelta } =
+      await loadXdsHandlers()
     const encoder = loadedOnce(() => ResourceEncoder.load())
     const telemetry = options.config.proxyTelemetry
     const delta = { telemetry, proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
     const renewal = new LoginRenewal({ endpoints, clock, log: delta.log })
-    return new Map<string, Method>([
+    const methods = new Map<string, Method>([
       ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
       [DELTA_PATH, async (call) => serveDelta(delta, await renewal.withValidToken(call))],
     ])
+    if (traffic) {
+      const { nodeName } = options.config
+      const reports = new ReportStreams({ nodeName, endpoints, state, renewal, clock, metrics })
+      const collector = new EnvoyCollector({ sink: traffic, state, clock })
+      methods.set(METRICS_PATH, (call) => reports.serve(call, (message, proxy) => collector.receive(message, proxy)))
+    }
+    return methods
   }
   const loaded = loadedOnce(load)
   // `serve` is deliberately not a generator with `yield*`. A generator would keep each Envoy's last response in memory
@@ -52,7 +62,8 @@ export function startGrpcServices(
   const certificate = new ServerCertificate(options, { leafs, clock, log: logSink.logger('agent.grpc') })
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
-  return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.currentTls() })
+  const streamed = new Set([DELTA_PATH, ...REPORT_PATHS])
+  return () => grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
 }
 
 /**

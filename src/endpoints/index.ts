@@ -97,6 +97,7 @@ export type {
   StreamRequest,
 } from './ports.ts'
 export * as preparedQuery from './queries/prepared-query.ts'
+export { findQuery } from './queries/query-lookup.ts'
 export { recoveryPermissions } from './recovery.ts'
 export { filtered } from './selection.ts'
 export { serveSnapshot } from './snapshot/snapshot-stream.ts'

@@ -23,6 +23,8 @@ import { listenOnSocket, type SocketFile } from './unix-socket.ts'
 const FIRST_CALL_TIMEOUT_MS = 15_000
 /** Maximum concurrent calls across all clients. */
 const MAX_CALLS = 5_000
+/** Maximum concurrent background calls: two for each other call. */
+const MAX_BACKGROUND_CALLS = 2 * MAX_CALLS
 /** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
 /** Maximum bytes of partly received requests per connection. These requests are not yet authenticated. */
@@ -41,6 +43,8 @@ export interface GrpcServices {
   readonly serve: (call: GrpcCall) => Promise<ReturnType<GrpcHandler>>
   /** The methods that stream their requests. */
   readonly streamed: ReadonlySet<string>
+  /** The methods whose calls have a separate limit, so that they never displace other calls. */
+  readonly background?: ReadonlySet<string>
   /** Returns the TLS settings for each new connection, or undefined while there is no certificate. */
   readonly tls: () => GrpcTls | undefined
 }
@@ -87,6 +91,7 @@ export class GrpcPorts {
   /** The number of connections that have made a call, by client. */
   readonly #connections = new Map<string, number>()
   readonly #calls = new FairSlots<RunningCall>(MAX_CALLS)
+  readonly #backgroundCalls = new FairSlots<RunningCall>(MAX_BACKGROUND_CALLS)
   #services: GrpcServices | undefined
   #secure: (GrpcTls & { readonly server: TlsServer }) | undefined
   #isDraining = false
@@ -194,7 +199,7 @@ export class GrpcPorts {
         setImmediate(() => connection.abort(reason))
         throw reason
       }
-      return this.#runCall(services.serve, call, client)
+      return this.#runCall(services, call, client)
     }
     serveGrpc(socket, serve, {
       remote: { address: socket.remoteAddress ?? 'unix', port: socket.remotePort ?? 0 },
@@ -229,20 +234,21 @@ export class GrpcPorts {
    *
    * @throws GrpcError if the limit is reached and, counting this call, no other client has more calls than this client
    */
-  async *#runCall(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
+  async *#runCall({ serve, background }: GrpcServices, call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
     const running: RunningCall = { client, end: (reason) => ended.abort(reason) }
-    const { next } = this.#calls
-    if (this.#calls.taken >= this.#calls.limit && next) {
+    const calls = background?.has(call.path) ? this.#backgroundCalls : this.#calls
+    const { next } = calls
+    if (calls.taken >= calls.limit && next) {
       const tooMany = new GrpcError(
         GRPC_STATUS.resourceExhausted,
         'this server has too many concurrent calls, try another server',
       )
-      if (this.#calls.heldBy(next.client) <= this.#calls.heldBy(client) + 1) throw tooMany
-      this.#calls.leave(next.client, next)
+      if (calls.heldBy(next.client) <= calls.heldBy(client) + 1) throw tooMany
+      calls.leave(next.client, next)
       next.end(tooMany)
     }
-    this.#calls.take(client, running)
+    calls.take(client, running)
     const signal = AbortSignal.any([call.signal, ended.signal])
     const fresh: Buffer[] = []
     let responses: AsyncIterator<Buffer> | undefined
@@ -251,7 +257,7 @@ export class GrpcPorts {
       // Avoid `yield*`, which would keep the last response in memory until the next one arrives.
       while (await hasNext(responses, fresh)) yield fresh.pop()!
     } finally {
-      this.#calls.leave(client, running)
+      calls.leave(client, running)
       await responses?.return?.()
     }
   }

@@ -37,10 +37,14 @@ const plain = (message: unknown): Json =>
 
 /**
  * Hanse's bootstrap without its intended differences from Consul's. Consul's sends the node in every message, has no
- * TCP keepalive to detect a dead server, and backs off for up to 30 seconds before reconnecting.
+ * TCP keepalive to detect a dead server, backs off for up to 30 seconds before reconnecting, and reports no traffic.
  */
 function ours(options: BootstrapOptions): Json {
-  const { dynamic_resources: dynamic, static_resources: fixed, ...rest } = buildBootstrap(options)
+  const {
+    dynamic_resources: dynamic,
+    static_resources: fixed,
+    ...rest
+  } = buildBootstrap({ ...options, config: { ...options.config, envoy_traffic_reports: false } })
   const [server, ...clusters] = fixed?.clusters ?? []
   const { upstream_connection_options: connection, ...plainServer } = server ?? {}
   assert.ok(connection?.tcp_keepalive)

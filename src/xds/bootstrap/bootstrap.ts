@@ -11,8 +11,9 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
+import { REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredCreation, isNamespacedSidecar } from './deferred-creation.ts'
-import { loginFilters, loginMetadata, type ProxyLogin } from './login.ts'
+import { loginFilter, loginMetadata, type ProxyLogin } from './login.ts'
 import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
 import {
@@ -25,6 +26,7 @@ import {
 } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { extractedStatsTags, fastStatsTags, fixedStatsTags } from './stats-tags.ts'
+import { type Credentials, SERVER_IDLE_TIMEOUT, trafficFilter, trafficSink } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -84,7 +86,6 @@ export interface BootstrapOptions {
 /** Envoy's bootstrap message. */
 export type Bootstrap = Message<'envoy.config.bootstrap.v3.Bootstrap'>
 
-const XDS_SERVER_CLUSTER = 'local_agent'
 const ADMIN_CLUSTER = 'self_admin'
 const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
 const SERVICE_METRICS_CLUSTER = 'service_metrics'
@@ -109,7 +110,9 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     )
   }
   const shown = adminPathListeners(options, settings)
-  const { sinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
+  const reports = settings.flag('envoy_traffic_reports') ?? true
+  const { sinks: ownSinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
+  const sinks = reports ? [...ownSinks, trafficSink(credentialsOf(options))] : ownSinks
   const listeners: readonly Listener[] = [
     ...shown.map(buildAdminPathListener),
     ...settings.messages('envoy_extra_static_listeners_json'),
@@ -124,12 +127,17 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     node: {
       cluster: service,
       id: proxyId,
-      metadata: { ...(node === undefined ? {} : { node_name: node }), namespace: 'default', partition: 'default' },
+      metadata: {
+        ...(node === undefined ? {} : { node_name: node }),
+        namespace: 'default',
+        partition: 'default',
+        ...(reports ? { [REPORTS_METADATA_KEY]: 'true' } : {}),
+      },
     },
     layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
     static_resources: {
       clusters: [
-        serverCluster(options),
+        serverCluster(options, reports),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
@@ -160,7 +168,12 @@ const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version:
  */
 const RECONNECT_BACKOFF = { base_interval: '0.5s', max_interval: '3s' } as const
 
-const dynamicResources = ({ server, login }: BootstrapOptions): Bootstrap['dynamic_resources'] => ({
+const credentialsOf = ({ server, login }: BootstrapOptions): Credentials => [
+  { key: TOKEN_METADATA_KEY, value: server.token },
+  ...(login ? loginMetadata(login) : []),
+]
+
+const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resources'] => ({
   lds_config: fromServer,
   cds_config: fromServer,
   ads_config: {
@@ -170,7 +183,7 @@ const dynamicResources = ({ server, login }: BootstrapOptions): Bootstrap['dynam
     set_node_on_first_message_only: true,
     grpc_services: [
       {
-        initial_metadata: [{ key: TOKEN_METADATA_KEY, value: server.token }, ...(login ? loginMetadata(login) : [])],
+        initial_metadata: credentialsOf(options),
         envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER, retry_policy: { retry_back_off: RECONNECT_BACKOFF } },
       },
     ],
@@ -247,12 +260,18 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },
 }
 
-function serverCluster({ server: { at, tls }, login }: BootstrapOptions): Cluster {
+function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
+  const {
+    server: { at, tls },
+    login,
+  } = options
+  const filters = [...(login ? [loginFilter(login)] : []), ...(reports ? [trafficFilter(credentialsOf(options))] : [])]
+  const idle = reports ? { common_http_protocol_options: { idle_timeout: SERVER_IDLE_TIMEOUT } } : {}
   return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...(login ? http2WithFilters(loginFilters(login)) : HTTP2),
+    ...(filters.length > 0 ? http2WithFilters(filters, idle) : HTTP2),
     ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
   })
 }

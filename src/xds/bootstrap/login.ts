@@ -27,13 +27,12 @@ export const loginMetadata = ({ method, meta }: ProxyLogin) => [
   { key: LOGIN_META_METADATA_KEY, value: Buffer.from(JSON.stringify(meta)).toString('base64url') },
 ]
 
-/** Returns the upstream HTTP filters of the xDS cluster. If the file is unreadable, the stream opens without it. */
-export const loginFilters = ({ bearerTokenFile }: ProxyLogin): HttpFilter[] => [
-  {
-    name: 'envoy.filters.http.lua',
-    typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
-      default_source_code: {
-        inline_string: `
+/** Returns an upstream HTTP filter for the xDS cluster. If the file is unreadable, the stream opens without it. */
+export const loginFilter = ({ bearerTokenFile }: ProxyLogin): HttpFilter => ({
+  name: 'envoy.filters.http.lua',
+  typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
+    default_source_code: {
+      inline_string: `
 function envoy_on_request(handle)
   local file = io.open(${luaString(bearerTokenFile)}, "rb")
   if file == nil then return end
@@ -43,11 +42,6 @@ function envoy_on_request(handle)
   if token then handle:headers():replace("${LOGIN_BEARER_METADATA_KEY}", token) end
 end
 `,
-      },
-    }),
-  },
-  {
-    name: 'envoy.filters.http.upstream_codec',
-    typed_config: typed('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
-  },
-]
+    },
+  }),
+})

@@ -26,6 +26,14 @@ export class BootstrapSettings {
     throw invalidSetting(key, 'expected a string')
   }
 
+  /** Reads a boolean, which may be written as a string. */
+  flag(key: string): boolean | undefined {
+    const value = this.#config[key] ?? ''
+    if (value === '') return undefined
+    if (String(value) === 'true' || String(value) === 'false') return String(value) === 'true'
+    throw invalidSetting(key, 'expected true or false')
+  }
+
   /** Reads an "ip:port" address. */
   address(key: string): HostPort | undefined {
     const text = this.text(key)

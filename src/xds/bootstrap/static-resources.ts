@@ -16,11 +16,15 @@ const protocolOptions = (
 ): Partial<Cluster> => ({
   typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config, ...more }) },
 })
+const UPSTREAM_CODEC: HttpFilter = {
+  name: 'envoy.filters.http.upstream_codec',
+  typed_config: typed('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
+}
 /** Protocol options for gRPC clusters. */
 export const HTTP2 = protocolOptions({ http2_protocol_options: {} })
 /** Protocol options for a gRPC cluster with upstream HTTP filters. */
-export const http2WithFilters = (http_filters: readonly HttpFilter[]) =>
-  protocolOptions({ http2_protocol_options: {} }, { http_filters })
+export const http2WithFilters = (filters: readonly HttpFilter[], more: Message<typeof HTTP_OPTIONS> = {}) =>
+  protocolOptions({ http2_protocol_options: {} }, { ...more, http_filters: [...filters, UPSTREAM_CODEC] })
 /** Protocol options for Envoy's admin interface. */
 export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 

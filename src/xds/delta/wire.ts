@@ -8,6 +8,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import { REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
@@ -19,6 +20,8 @@ export interface EnvoyNode {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
+  /** Set if Envoy's bootstrap reports traffic. */
+  readonly reports?: true
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
@@ -131,9 +134,14 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
   const numbers = [0, 0, 0]
   let hasVersion = false
   let tls = ''
+  let reports = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
-    3: (reader) => (nodeName = structText(reader.bytes(), 'node_name')),
+    3: (reader) => {
+      const metadata = reader.bytes()
+      nodeName = structText(metadata, 'node_name')
+      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true'
+    },
     8: (reader) =>
       readFields(reader.bytes(), {
         1: (build) => {
@@ -147,7 +155,7 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
         2: (facts) => (tls = structText(facts.bytes(), 'ssl.version')),
       }),
   })
-  return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls }
+  return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls, ...(reports ? { reports } : {}) }
 }
 
 /**
@@ -168,7 +176,8 @@ function structText(struct: Uint8Array, key: string): string {
 
 const NO_BYTES = new Uint8Array()
 
-function fieldOf(message: Uint8Array, number: number): Uint8Array {
+/** Returns a length-delimited field of a message; empty if absent. @throws Error if the bytes are malformed */
+export function fieldOf(message: Uint8Array, number: number): Uint8Array {
   let found: Uint8Array = NO_BYTES
   readFields(message, { [number]: (reader) => (found = reader.bytes()) })
   return found

@@ -10,6 +10,8 @@ export interface EnvoyBuild {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`. */
   readonly tls: string
+  /** Whether Envoy's bootstrap reports traffic, so that its cluster for the servers authenticates access logs. */
+  readonly reports?: boolean
 }
 
 export interface RenderContext {

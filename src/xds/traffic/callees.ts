@@ -1,0 +1,93 @@
+/**
+ * Finds the service that a cluster calls, from the cluster's name and the config entries. The proxy's config cannot be
+ * used, because a report may reach another server than the proxy's xDS stream.
+ *
+ * A name is `[failover-target~<i>~][<prefix>~][service~][<selection>.]<service>.default.<dc>.internal.<trust domain>`;
+ * see mesh/proxy-config/clusters.ts.
+ */
+import { HanseError } from '#base'
+import { compileChain, type EntrySource } from '#mesh'
+
+interface DestinationService {
+  readonly service: string
+  readonly datacenter: string
+}
+
+/** The service that a cluster calls. */
+export interface Callee extends DestinationService {
+  /** The same for an aggregate cluster and its members. */
+  readonly group: string
+  readonly isMember: boolean
+}
+
+/** What a name may refer to. */
+export interface CalleeSources {
+  readonly entries: EntrySource
+  /** Returns the service that a prepared query selects. */
+  serviceOfQuery(name: string): string | undefined
+}
+
+const CLUSTER = /^(?:failover-target~(\d+)~)?((.*~)?([^~]+)\.default\.([^.~]+)\.(internal|query)\.[^.]+\.consul)$/
+/** A named port, or an address behind a terminating gateway. */
+const SELECTION = /^(?:[^.]+\.port|destination\.[^.]+)\.(?=.)/
+/** Marks a service whose own name looks like a selection. */
+const DOTTED = /(?:^|~)service~$/
+const EXPORTER = 'exporter_'
+const CLUSTER_SET = 'clusterset_'
+
+/** Returns undefined for a cluster that calls no mesh service. */
+export function calleeOf(cluster: string, sources: CalleeSources): Callee | undefined {
+  const [, index, name, prefix = '', target = '', datacenter = '', kind] = CLUSTER.exec(cluster) ?? []
+  if (name === undefined) return undefined
+  if (kind === 'query') {
+    const service = sources.serviceOfQuery(target)
+    return service ? { service, datacenter, group: name, isMember: false } : undefined
+  }
+  const { service, subset } = DOTTED.test(prefix) ? { service: target, subset: '' } : selected(target, sources.entries)
+  if (prefix.startsWith(EXPORTER + CLUSTER_SET) || prefix.startsWith(CLUSTER_SET)) {
+    const isMember = prefix.startsWith(EXPORTER)
+    return { service, datacenter, group: `${prefix.slice(isMember ? EXPORTER.length : 0)}${service}`, isMember }
+  }
+  const primary = { service, datacenter }
+  const called = Number(index ?? 0) === 0 ? primary : failoverTarget(sources.entries, primary, subset, Number(index))
+  return called && { ...called, group: name, isMember: index !== undefined }
+}
+
+function selected(target: string, entries: EntrySource): { readonly service: string; readonly subset: string } {
+  const name = target.replace(SELECTION, '')
+  const dot = name.indexOf('.')
+  if (dot < 0) return { service: name, subset: '' }
+  const [subset, service] = [name.slice(0, dot), name.slice(dot + 1)]
+  const isSubset = Object.hasOwn(entries.get('service-resolver', service)?.Subsets ?? {}, subset)
+  return isSubset ? { service, subset } : { service: name, subset: '' }
+}
+
+/** Returns undefined if the service-resolver no longer lists that target. */
+function failoverTarget(
+  entries: EntrySource,
+  { service, datacenter }: DestinationService,
+  subset: string,
+  index: number,
+): DestinationService | undefined {
+  const resolver = entries.get('service-resolver', service)
+  if (!resolver?.Failover) return undefined
+  // The cluster is the end of a chain, so the chain that leads straight to it has the same failover targets.
+  const start = `${service}?start`
+  const Redirect = { ...resolver.Redirect, Service: service, ServiceSubset: subset, Datacenter: datacenter, Peer: '' }
+  const get: EntrySource['get'] = (kind, name) => {
+    if (kind !== 'service-resolver') return undefined
+    // The cast is safe: the kind is service-resolver.
+    return name === start ? ({ ...resolver, Name: start, Redirect } as never) : entries.get(kind, name)
+  }
+  try {
+    const { Nodes, StartNode, Targets } = compileChain(
+      { get, all: () => [] },
+      { service: start, datacenter, trustDomain: '' },
+    )
+    const target = Targets?.[Nodes?.[StartNode]?.Resolver?.Failover?.Targets?.[index - 1] ?? '']
+    return target?.Datacenter ? { service: target.Service, datacenter: target.Datacenter } : undefined
+  } catch (error) {
+    if (error instanceof HanseError) return undefined
+    throw error
+  }
+}

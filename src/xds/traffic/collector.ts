@@ -1,0 +1,84 @@
+/**
+ * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
+ */
+import { type Clock, HanseError } from '#base'
+import { entrySource, findQuery } from '#endpoints'
+import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
+import type { ReadTx, State } from '#state'
+import { proxyKey, type TrafficSink } from '#traffic'
+import { type Callee, calleeOf } from './callees.ts'
+import { type ClusterStats, readMetricsReport } from './metrics-report.ts'
+import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
+import { samplesOf } from './samples.ts'
+
+/** How long the callee of a cluster is remembered, and for how many clusters. */
+const CALLEES = { ttlMs: 5_000, max: 20_000 }
+
+/** The dependencies of `EnvoyCollector`. */
+export interface CollectorDependencies {
+  readonly sink: TrafficSink
+  readonly state: State
+  readonly clock: Clock
+  /** Receives the statistics of a mesh gateway, whose connections belong to no single caller. */
+  readonly onGateway?: (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>) => void
+}
+
+/** Delivers the reports of one server's Envoys to its traffic store. */
+export class EnvoyCollector {
+  readonly #dependencies: CollectorDependencies
+  readonly #callees = new Map<string, Callee | undefined>()
+  #calleesUntilMs = 0
+
+  constructor(dependencies: CollectorDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** Handles one StreamMetricsMessage. @throws Error if it is malformed */
+  receive(message: Buffer, proxy: ReportingProxy): void {
+    const { sink, clock, onGateway } = this.#dependencies
+    const { node, service } = proxy
+    const clusters = readMetricsReport(message)
+    if (service.Kind === 'mesh-gateway') {
+      onGateway?.(proxy, clusters)
+      return
+    }
+    if (clock.nowMs() >= this.#calleesUntilMs || this.#callees.size >= CALLEES.max) {
+      this.#callees.clear()
+      this.#calleesUntilMs = clock.nowMs() + CALLEES.ttlMs
+    }
+    // The callers of a terminating gateway have already counted what it forwards.
+    const samples = service.Kind === 'terminating-gateway' ? [] : samplesOf(clusters, (name) => this.#calleeOf(name))
+    sink.report({ service: serviceOfProxy(service), proxy: proxyKey(node, service.ID) }, samples)
+    this.#reportAdditional(proxy)
+  }
+
+  /** A shared sidecar calls as its first service. Its other services make no calls, but are not silent either. */
+  #reportAdditional({ node, service, rights }: ReportingProxy): void {
+    const { sink, state } = this.#dependencies
+    for (const id of additionalProxyIds(service)?.slice(0, MAX_ADDITIONAL_PROXIES) ?? []) {
+      const other = state.read((tx) => tx.services.get(node, id)).value
+      if (other?.Kind !== 'connect-proxy' || other === service) continue
+      const name = serviceOfProxy(other)
+      if (rights.allows.serviceWrite(name)) sink.report({ service: name, proxy: proxyKey(node, other.ID) }, [])
+    }
+  }
+
+  #calleeOf(cluster: string): Callee | undefined {
+    const known = this.#callees.get(cluster)
+    if (known !== undefined || this.#callees.has(cluster)) return known
+    const { value } = this.#dependencies.state.read((tx) =>
+      calleeOf(cluster, { entries: entrySource(tx), serviceOfQuery: (name) => serviceOfQuery(tx, name) }),
+    )
+    this.#callees.set(cluster, value)
+    return value
+  }
+}
+
+function serviceOfQuery(tx: ReadTx, name: string): string | undefined {
+  try {
+    return findQuery(tx, name).Service.Service
+  } catch (error) {
+    if (error instanceof HanseError) return undefined
+    throw error
+  }
+}

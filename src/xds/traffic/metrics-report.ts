@@ -1,0 +1,190 @@
+/**
+ * Reads the cluster statistics from a message of Envoy's metrics service. The parser is hand-written, because a server
+ * reads hundreds of messages a second, and most of a message that Envoy has not shrunk can be skipped.
+ *
+ * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
+ */
+import { REPORTED_STATS } from './protocol.ts'
+
+type Stat = (typeof REPORTED_STATS)[keyof typeof REPORTED_STATS]
+
+/** Counters are the increase since the previous report; `openConnections` is the current number. */
+export interface ClusterStats extends Record<Stat, number> {
+  /** The number of responses whose time was measured. */
+  latency: number
+  /** Pairs of a quantile, from 0 to 1, and its response time in milliseconds. */
+  quantiles: number[]
+}
+
+/** The most clusters in one report. */
+export const MAX_REPORT_CLUSTERS = 2_000
+/** Envoy sends ten quantiles. */
+const MAX_QUANTILES = 16
+const MAX_NAME_BYTES = 1_024
+/** More than a proxy can count in one interval. */
+const MAX_VALUE = 2 ** 40
+
+const STATS: ReadonlyMap<string, Stat> = new Map(Object.entries(REPORTED_STATS))
+const PREFIX = 'cluster.'
+
+/** Protobuf tags: the field number, shifted, and the wire type. */
+const TAG = {
+  family: 0x12,
+  name: 0x0a,
+  metric: 0x22,
+  gauge: 0x12,
+  counter: 0x1a,
+  summary: 0x22,
+  firstDouble: 0x09,
+  secondDouble: 0x11,
+  sampleCount: 0x08,
+  quantile: 0x1a,
+} as const
+
+/** Reads nested messages in place. A caller passes the end of the message that it is in. */
+class Cursor {
+  readonly #bytes: Buffer
+  readonly #view: DataView
+  at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  }
+
+  varint(end: number): number {
+    let value = 0
+    for (let scale = 1; this.at < end && scale < 2 ** 70; scale *= 128) {
+      const byte = this.#bytes[this.at++]!
+      value += (byte & 0x7f) * scale
+      if (byte < 0x80) return value
+    }
+    throw new Error('a number is truncated or too long')
+  }
+
+  /** Reads a length, and returns where the field ends. */
+  span(end: number): number {
+    return this.#ahead(this.varint(end), end)
+  }
+
+  double(end: number): number {
+    this.at = this.#ahead(8, end)
+    return this.#view.getFloat64(this.at - 8, true)
+  }
+
+  /** Reads a name; empty if it is too long. */
+  name(end: number): string {
+    const stop = this.span(end)
+    const start = this.at
+    this.at = stop
+    return stop - start > MAX_NAME_BYTES ? '' : this.#bytes.toString('utf8', start, stop)
+  }
+
+  skip(tag: number, end: number): void {
+    const type = tag % 8
+    if (type === 0) this.varint(end)
+    else if (type === 2) this.at = this.span(end)
+    else if (type === 1 || type === 5) this.at = this.#ahead(type === 1 ? 8 : 4, end)
+    else throw new Error(`a field has the unsupported wire type ${type}`)
+  }
+
+  #ahead(length: number, end: number): number {
+    if (length > end - this.at) throw new Error('a field is truncated')
+    return this.at + length
+  }
+}
+
+const noStats = (): ClusterStats => ({
+  responses: 0,
+  errors: 0,
+  attempts: 0,
+  latency: 0,
+  connections: 0,
+  connectFailures: 0,
+  noEndpoint: 0,
+  openConnections: 0,
+  bytesSent: 0,
+  bytesReceived: 0,
+  quantiles: [],
+})
+
+/**
+ * Returns the statistics of the mesh's clusters, by the cluster's name in statistics.
+ *
+ * @throws Error if the message is malformed, or has too many clusters or a value out of range
+ */
+export function readMetricsReport(message: Buffer): Map<string, ClusterStats> {
+  const clusters = new Map<string, ClusterStats>()
+  const cursor = new Cursor(message)
+  const end = message.length
+  while (cursor.at < end) {
+    const tag = cursor.varint(end)
+    if (tag === TAG.family) readFamily(cursor, cursor.span(end), clusters)
+    else cursor.skip(tag, end)
+  }
+  return clusters
+}
+
+/** Envoy writes the name first, so the rest of an unwanted statistic is not even read. */
+function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>): void {
+  const name = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.name(end) : ''
+  const dot = name.lastIndexOf('.')
+  // Envoy repeats some statistics under `<cluster>.retry`, `.external` and others. A trust domain ends in "consul".
+  const stat = name.startsWith(PREFIX) && name.endsWith('.consul', dot) ? STATS.get(name.slice(dot + 1)) : undefined
+  if (stat === undefined) {
+    cursor.at = end
+    return
+  }
+  const cluster = name.slice(PREFIX.length, dot)
+  let stats = clusters.get(cluster)
+  if (stats === undefined) {
+    if (clusters.size >= MAX_REPORT_CLUSTERS) throw new Error(`it has more than ${MAX_REPORT_CLUSTERS} clusters`)
+    stats = noStats()
+    clusters.set(cluster, stats)
+  }
+  while (cursor.at < end) {
+    const tag = cursor.varint(end)
+    if (tag === TAG.metric) readMetric(cursor, cursor.span(end), stats, stat)
+    else cursor.skip(tag, end)
+  }
+}
+
+function readMetric(cursor: Cursor, end: number, stats: ClusterStats, stat: Stat): void {
+  while (cursor.at < end) {
+    const tag = cursor.varint(end)
+    if (stat === 'latency' && tag === TAG.summary) readSummary(cursor, cursor.span(end), stats)
+    else if (stat !== 'latency' && (tag === TAG.counter || tag === TAG.gauge)) {
+      stats[stat] = inRange(readDoubles(cursor, cursor.span(end))[0])
+    } else cursor.skip(tag, end)
+  }
+}
+
+function readSummary(cursor: Cursor, end: number, stats: ClusterStats): void {
+  while (cursor.at < end) {
+    const tag = cursor.varint(end)
+    if (tag === TAG.sampleCount) stats.latency = inRange(cursor.varint(end))
+    else if (tag === TAG.quantile && stats.quantiles.length < 2 * MAX_QUANTILES) {
+      const [quantile, ms] = readDoubles(cursor, cursor.span(end))
+      // The quantiles of an interval without requests are NaN.
+      if (!Number.isNaN(ms)) stats.quantiles.push(Math.min(1, inRange(quantile)), inRange(ms))
+    } else cursor.skip(tag, end)
+  }
+}
+
+/** Reads the first two fields of a message. */
+function readDoubles(cursor: Cursor, end: number): readonly [number, number] {
+  let first = 0
+  let second = 0
+  while (cursor.at < end) {
+    const tag = cursor.varint(end)
+    if (tag === TAG.firstDouble) first = cursor.double(end)
+    else if (tag === TAG.secondDouble) second = cursor.double(end)
+    else cursor.skip(tag, end)
+  }
+  return [first, second]
+}
+
+function inRange(value: number): number {
+  if (value >= 0 && value <= MAX_VALUE) return value
+  throw new Error(`the value ${value} is out of range`)
+}

@@ -1,0 +1,30 @@
+/**
+ * What Envoy's bootstrap and the server agree on for traffic reports.
+ */
+
+/** The gRPC method of Envoy's metrics service. */
+export const METRICS_PATH = '/envoy.service.metrics.v3.MetricsService/StreamMetrics'
+/** The gRPC method of Envoy's access log service. */
+export const ACCESS_LOG_PATH = '/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs'
+
+/** The bootstrap's cluster for the Hanse servers. In a reporting Envoy, it authenticates calls of ACCESS_LOG_PATH. */
+export const XDS_SERVER_CLUSTER = 'local_agent'
+/** The key in Envoy's node metadata that is "true" if the bootstrap reports traffic. */
+export const REPORTS_METADATA_KEY = 'hanse_reports'
+
+/** The most bytes in one message. That is enough for about 800 upstreams that were all called in one interval. */
+export const MAX_REPORT_BYTES = 1024 * 1024
+
+/** The cluster statistics that a report needs, and the names under which the server keeps them. */
+export const REPORTED_STATS = {
+  upstream_rq_completed: 'responses',
+  upstream_rq_5xx: 'errors',
+  upstream_rq_total: 'attempts',
+  upstream_rq_time: 'latency',
+  upstream_cx_total: 'connections',
+  upstream_cx_connect_fail: 'connectFailures',
+  upstream_cx_none_healthy: 'noEndpoint',
+  upstream_cx_active: 'openConnections',
+  upstream_cx_tx_bytes_total: 'bytesSent',
+  upstream_cx_rx_bytes_total: 'bytesReceived',
+} as const

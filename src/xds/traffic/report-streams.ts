@@ -1,0 +1,171 @@
+/**
+ * Authenticates and limits the gRPC streams on which Envoys report: the metrics service and the access log service. In
+ * both, the first message names the proxy, and the server sends nothing until the stream ends.
+ */
+import { aclError } from '#acl'
+import { type Clock, HanseError, type Metrics, messageOf, networkOf } from '#base'
+import type { NodeService } from '#codec'
+import { type AclPermissions, type Endpoints, requireServiceWrite } from '#endpoints'
+import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
+import type { State } from '#state'
+import { type BudgetLimits, MemoryBudget } from '../delta/memory-budget.ts'
+import { type EnvoyNode, fieldOf, readNode } from '../delta/wire.ts'
+import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
+import type { LoginRenewal } from '../login-renewal.ts'
+import { MAX_REPORT_BYTES } from './protocol.ts'
+
+/** The memory of all messages that are still arriving. */
+const BUDGET: BudgetLimits = { totalBytes: 32 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
+/** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
+const RATE = { bytesPerMs: 512, burstBytes: 4 * MAX_REPORT_BYTES, floorBytes: 8_000 }
+
+/** A registered proxy, as of the message that it has just sent. */
+export interface ReportingProxy {
+  readonly node: string
+  readonly service: NodeService
+  /** They include `service:write` on the proxy's service. */
+  readonly rights: AclPermissions
+}
+
+/** The dependencies of `ReportStreams`. */
+export interface ReportDependencies {
+  /** This server's node, on which a proxy is registered unless it names another. */
+  readonly nodeName: string
+  readonly endpoints: Pick<Endpoints, 'permissionsOf'>
+  readonly state: State
+  readonly renewal: Pick<LoginRenewal, 'withValidToken'>
+  readonly clock: Clock
+  readonly metrics: Metrics
+}
+
+/** Handles one message. An error ends the stream, as a malformed report. */
+export type ReportHandler = (message: Buffer, proxy: ReportingProxy) => void
+
+/** Returns the service that a proxy speaks for: a sidecar's destination service, or the gateway itself. */
+export const serviceOfProxy = ({ Kind, Proxy: proxy, Service }: NodeService): string =>
+  Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service
+
+/** Serves the report streams of one server. */
+export class ReportStreams {
+  readonly #dependencies: ReportDependencies
+  readonly #budget = new MemoryBudget(BUDGET)
+
+  constructor(dependencies: ReportDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** Passes each message of a stream to `handle`, and responds when the stream is over. @throws GrpcError */
+  async *serve(call: GrpcCall, handle: ReportHandler): AsyncGenerator<Buffer> {
+    try {
+      await this.#receive(await this.#dependencies.renewal.withValidToken(call), handle)
+    } catch (error) {
+      // The client is gone, or the server is ending the call.
+      if (call.signal.aborted) throw error
+      const refusal = error instanceof GrpcError ? error : new GrpcError(statusOf(error), messageOf(error), error)
+      this.#dependencies.metrics.count('hanse.traffic.streams_refused')
+      throw refusal
+    }
+    yield Buffer.alloc(0)
+  }
+
+  async #receive(call: GrpcCall, handle: ReportHandler): Promise<void> {
+    const rights = await this.#rightsOf(call)
+    rights.need(rights.allows.serviceWriteAny(), 'service:write', 'any service')
+    const ended = Promise.withResolvers<never>()
+    const account = this.#budget.open(
+      rights.authenticated ? rights.accessor : networkOf(call.remote.address),
+      ended.reject,
+    )
+    const onAbort = () => ended.reject(call.signal.reason)
+    call.signal.throwIfAborted()
+    call.signal.addEventListener('abort', onAbort, { once: true })
+    call.onMessageLength?.((bytes) => {
+      if (bytes > MAX_REPORT_BYTES) throw exhausted(`a report is above the limit of ${MAX_REPORT_BYTES} bytes`)
+      account.hold(bytes)
+    })
+    const messages = call.messages[Symbol.asyncIterator]()
+    const stream: Stream = {
+      call,
+      handle,
+      messages,
+      allowance: RATE.burstBytes,
+      lastMs: 0,
+      release: () => account.hold(0),
+    }
+    try {
+      await Promise.race([ended.promise, this.#readAll(stream)])
+    } finally {
+      account.close()
+      call.signal.removeEventListener('abort', onAbort)
+    }
+  }
+
+  async #readAll(stream: Stream): Promise<void> {
+    // When Envoy's filter shrinks a message while the request's headers still wait for a connection, Envoy adds that
+    // message's length to them. HTTP/2 then allows no second message, so the stream must end before one is lost.
+    const isSingle = stream.call.metadata('content-length') !== ''
+    let isOpen = true
+    while (isOpen) isOpen = (await this.#readNext(stream)) && !isSingle
+  }
+
+  /** A separate function, so that no message stays in memory while the stream waits for the next. */
+  async #readNext(stream: Stream): Promise<boolean> {
+    const { value: message, done } = await stream.messages.next()
+    if (done) return false
+    this.#limitRate(stream, message.length)
+    stream.envoy ??= decoded(() => readNode(fieldOf(fieldOf(message, 1), 1)))
+    if (stream.envoy.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
+    // The token and the registration are checked for every message, because either may change.
+    const rights = await this.#rightsOf(stream.call)
+    stream.release()
+    const { id, nodeName } = stream.envoy
+    const node = nodeName || this.#dependencies.nodeName
+    const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
+    // As with xDS, an Envoy may start before it is registered.
+    if (service === undefined) return true
+    requireServiceWrite(rights, serviceOfProxy(service))
+    if (service.Kind === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the node ID does not name a proxy')
+    decoded(() => stream.handle(message, { node, service, rights }))
+    return true
+  }
+
+  #rightsOf(call: GrpcCall): AclPermissions | Promise<AclPermissions> {
+    return this.#dependencies.endpoints.permissionsOf(call.metadata(TOKEN_METADATA_KEY), call.remote.address)
+  }
+
+  #limitRate(stream: Stream, bytes: number): void {
+    const nowMs = this.#dependencies.clock.nowMs()
+    const allowance = Math.min(RATE.burstBytes, stream.allowance + (nowMs - stream.lastMs) * RATE.bytesPerMs)
+    stream.allowance = allowance - Math.max(bytes, RATE.floorBytes)
+    stream.lastMs = nowMs
+    if (stream.allowance < 0) throw exhausted('this proxy sends reports too fast')
+  }
+}
+
+interface Stream {
+  readonly call: GrpcCall
+  readonly handle: ReportHandler
+  readonly messages: AsyncIterator<Buffer>
+  /** Frees the memory budget of a message. @throws GrpcError if the stream has ended */
+  readonly release: () => void
+  envoy?: EnvoyNode
+  /** The bytes that the stream could still send at `lastMs`. */
+  allowance: number
+  lastMs: number
+}
+
+const exhausted = (text: string) => new GrpcError(GRPC_STATUS.resourceExhausted, text)
+
+function decoded<T>(read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof GrpcError) throw error
+    throw new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the report: ${messageOf(error)}`, error)
+  }
+}
+
+function statusOf(error: unknown) {
+  if (aclError.is(error, 'ACL_NOT_FOUND')) return GRPC_STATUS.unauthenticated
+  return error instanceof HanseError && error.status === 403 ? GRPC_STATUS.permissionDenied : GRPC_STATUS.internal
+}

@@ -1,0 +1,79 @@
+/**
+ * Converts the cluster statistics of one report to traffic samples.
+ *
+ * Envoy counts connections and attempts on the cluster of the endpoint, but responses and their times on the cluster
+ * that the route names. With failover or a ServiceImport, that is an aggregate cluster. Its responses are then shared
+ * among its members by their attempts.
+ */
+import type { TrafficSample } from '#codec'
+import type { Callee } from './callees.ts'
+import { latencyPoints } from './latency.ts'
+import type { ClusterStats } from './metrics-report.ts'
+
+type Sample = { -readonly [Field in keyof TrafficSample]: TrafficSample[Field] }
+
+interface Member {
+  readonly stats: ClusterStats
+  readonly sample: Sample
+}
+
+/** Returns one sample for each cluster that calls a service. Several samples may have the same peer. */
+export function samplesOf(
+  clusters: ReadonlyMap<string, ClusterStats>,
+  calleeOf: (cluster: string) => Callee | undefined,
+): TrafficSample[] {
+  const samples: Sample[] = []
+  const routed: (Member & { readonly group: string })[] = []
+  const groups = new Map<string, Member[]>()
+  for (const [name, stats] of clusters) {
+    const callee = calleeOf(name)
+    if (callee === undefined) continue
+    const sample = connectionSample(callee, stats)
+    samples.push(sample)
+    if (!callee.isMember) routed.push({ stats, sample, group: callee.group })
+    else if (groups.get(callee.group)?.push({ stats, sample }) === undefined)
+      groups.set(callee.group, [{ stats, sample }])
+  }
+  for (const cluster of routed)
+    if (cluster.stats.responses > 0) shareResponses(cluster, groups.get(cluster.group) ?? [])
+  return samples
+}
+
+const connectionSample = ({ service, datacenter }: Callee, stats: ClusterStats): Sample => ({
+  Peer: service,
+  PeerDatacenter: datacenter,
+  IsInbound: false,
+  Requests: 0,
+  Errors: 0,
+  Denied: 0,
+  Connections: Math.max(0, stats.connections - stats.connectFailures),
+  FailedConnections: stats.connectFailures + stats.noEndpoint,
+  OpenConnections: stats.openConnections,
+  BytesSent: stats.bytesSent,
+  BytesReceived: stats.bytesReceived,
+  Latency: [],
+})
+
+/** A slow response belongs to an attempt of an earlier report, which leaves only its bytes as a sign of its member. */
+const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
+
+function shareResponses(cluster: Member, members: readonly Member[]): void {
+  const { responses, errors, latency, quantiles } = cluster.stats
+  const points = latencyPoints(latency, quantiles)
+  const weight = WEIGHTS.find((each) => members.some(({ stats }) => stats[each] > 0))
+  if (weight === undefined) {
+    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency: points })
+    return
+  }
+  const total = members.reduce((sum, { stats }) => sum + stats[weight], 0)
+  let before = 0
+  for (const { stats, sample } of members) {
+    const after = before + stats[weight]
+    // Rounding the running sum keeps the total exact.
+    const part = (count: number) => Math.round((count * after) / total) - Math.round((count * before) / total)
+    sample.Requests = part(responses)
+    sample.Errors = part(errors)
+    if (after > before) sample.Latency = points.map(({ Ms, Count }) => ({ Ms, Count: (Count * stats[weight]) / total }))
+    before = after
+  }
+}
