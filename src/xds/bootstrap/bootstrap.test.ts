@@ -130,7 +130,26 @@ function withoutParsedTags({ stats_config: stats, ...rest }: Json): Json {
   return { ...rest, stats_config: { ...more, ...(tags && { stats_tags: tags.filter((tag) => !('regex' in tag)) }) } }
 }
 
-const sinksOf = (config: Json, environment = {}) => buildBootstrap({ ...FRONT, config, environment }).stats_sinks
+/** The user's sinks, which come before that of the traffic reports. */
+const sinksOf = (config: Json, environment = {}) =>
+  buildBootstrap({ ...FRONT, config, environment }).stats_sinks?.slice(0, -1)
+
+test('traffic reports add one sink, and leave the statistics and the xDS stream as they are', () => {
+  const config = { envoy_stats_flush_interval: '10s' }
+  const on = buildBootstrap({ ...FRONT, config })
+  const off = buildBootstrap({ ...FRONT, config: { ...config, envoy_traffic_reports: 'false' } })
+  assert.deepEqual(
+    [plain(on)['stats_sinks'], off.stats_sinks].map((sinks) => (sinks as Json[])?.length),
+    [1, undefined],
+  )
+  for (const field of ['stats_config', 'stats_flush_interval', 'dynamic_resources'] as const)
+    assert.deepEqual(on[field], off[field])
+  assert.doesNotMatch(JSON.stringify(off), /lua|hanse_reports/)
+  assert.throws(
+    () => buildBootstrap({ ...FRONT, config: { envoy_traffic_reports: 'no' } }),
+    /envoy_traffic_reports.*expected true or false/,
+  )
+})
 
 test('stats sinks are configured from a URL or an environment variable', () => {
   const address = { socket_address: { address: '10.0.0.9', port_value: 8125, protocol: 'UDP' } }

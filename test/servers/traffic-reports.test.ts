@@ -1,0 +1,102 @@
+/**
+ * Who may report traffic through Envoy's metrics service, and what the server does with bad reports.
+ */
+import assert from 'node:assert/strict'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { HttpClient } from '#client'
+import { ACLToken } from '#codec'
+import { freePorts } from '#local'
+import { GRPC_STATUS } from '#net'
+import { METRICS_PATH } from '#xds'
+import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
+import { clusterOf, metricsReport } from '../../src/xds/traffic/testing/report-fixture.ts'
+import { eventually } from '../support/eventually.ts'
+import { testServers } from '../support/servers.ts'
+
+const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
+
+test('reports of Envoys', async (context) => {
+  const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
+  const servers = await testServers(context, {
+    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
+    ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
+  })
+  const { agent } = await servers.start('s1')
+  const client = new HttpClient({ address: `127.0.0.1:${http}`, token: MANAGEMENT })
+  const session = grpcSession(connect(grpc, '127.0.0.1'))
+  context.after(() => [client.close(), session.destroy()])
+
+  const register = (name: string, Config = {}) => {
+    const proxy = { DestinationServiceName: name, Config }
+    const Service = { Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 21_000, Proxy: proxy }
+    return client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1', Address: '127.0.0.1', Service } })
+  }
+  const tokenFor = (ServiceName: string) =>
+    client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: { ServiceIdentities: [{ ServiceName }] } })
+  const open = (token: string, headers = {}) =>
+    new GrpcTestCall(session, METRICS_PATH, undefined, { 'x-consul-token': token, ...headers })
+  const callOf = (caller: string, callee: string) =>
+    metricsReport({ [clusterOf(callee)]: { upstream_cx_total: 1 } }, { id: `${caller}-proxy`, node: 'n1' })
+  const reports = context.mock.method(agent.core.traffic!, 'report').mock
+  const callersOf = (callee: string) =>
+    reports.calls.flatMap(({ arguments: [from, samples] }) => (samples[0]?.Peer === callee ? [from.service] : []))
+  const refusal = async (token: string, ...messages: readonly Buffer[]) => {
+    const call = open(token)
+    for (const message of messages) call.send(message)
+    return call.end()
+  }
+  await eventually('the server takes writes', () => register('web'))
+  await register('bank')
+  const { SecretID: web } = await tokenFor('web')
+
+  await context.test("a token reports only its own service's traffic", async () => {
+    const cases = [
+      ['', 'permissionDenied'],
+      ['22222222-2222-4333-8444-555555555555', 'unauthenticated'],
+      [web, 'permissionDenied'],
+    ] as const
+    for (const [token, status] of cases) {
+      assert.equal((await refusal(token, callOf('bank', 'vault'))).status, String(GRPC_STATUS[status]))
+    }
+    const call = open(web)
+    call.send(callOf('web', 'first'))
+    call.send(callOf('bank', 'second'))
+    call.stream.end()
+    assert.equal((await call.end()).status, '0')
+    assert.deepEqual(['vault', 'first', 'second'].map(callersOf), [[], ['web'], ['web']])
+  })
+
+  await context.test('a stream waits for its registration, and ends when its token is deleted', async () => {
+    const { SecretID, AccessorID } = await tokenFor('late')
+    const call = open(SecretID)
+    call.send(callOf('late', 'early'))
+    await register('late')
+    call.send(callOf('late', 'allowed'))
+    await eventually('the report is counted', () => assert.deepEqual(callersOf('allowed'), ['late']))
+    await client.expect('DELETE', `/v1/acl/token/${AccessorID}`)
+    call.send(callOf('late', 'revoked'))
+    assert.equal((await call.end()).status, String(GRPC_STATUS.unauthenticated))
+    assert.deepEqual(callersOf('revoked'), [])
+  })
+
+  await context.test('malformed, huge and too frequent reports end the stream', async () => {
+    const valid = callOf('web', 'broken')
+    assert.match((await refusal(web, Buffer.concat([valid, Buffer.from([0x12, 0x7f])]))).text, /failed to decode/)
+    assert.deepEqual(callersOf('broken'), [])
+    assert.match((await refusal(web, metricsReport({}))).text, /no node ID/)
+    const huge = open(web)
+    huge.stream.write(Buffer.from([0, 0, 0x20, 0, 0]))
+    assert.match((await huge.end()).text, /above the limit of 1048576 bytes/)
+    const empty = Array.from({ length: 3_000 }, () => Buffer.alloc(0))
+    assert.match((await refusal(web, callOf('web', 'flooded'), ...empty)).text, /too fast/)
+  })
+
+  await context.test('a stream with a content length ends after one report', async () => {
+    const report = callOf('web', 'single')
+    const call = open(web, { 'content-length': String(5 + report.length) })
+    call.send(report)
+    assert.equal((await call.end()).status, '0')
+    assert.deepEqual(callersOf('single'), ['web'])
+  })
+})
