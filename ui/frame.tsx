@@ -25,10 +25,12 @@ import { InstancePage } from './services/instance-page.tsx'
 import { ServicePage } from './services/service-page.tsx'
 import { ServicesPage } from './services/services-page.tsx'
 import { SettingsPage } from './settings-page.tsx'
+import { TrafficPage } from './traffic/traffic-page.tsx'
 
 const TITLES: Readonly<Record<PageName, string>> = {
   federation: 'Federation',
   services: 'Services',
+  traffic: 'Traffic',
   nodes: 'Nodes',
   intentions: 'Intentions',
   kv: 'Key/Value',
@@ -101,6 +103,8 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
     // Consul's URL for the routing of a name that is not a registered service.
     case 'routing-config':
       return <ServicePage datacenter={datacenter} service={first} tab="routing" />
+    case 'traffic':
+      return <TrafficPage datacenter={datacenter} />
     case 'nodes':
       if (first === '') return <NodesPage datacenter={datacenter} />
       return <NodePage datacenter={datacenter} node={first} tab={second} />

@@ -11,6 +11,8 @@ const LINES: Readonly<Record<PageName, string>> = {
     'M14 12.3a1.9 1.9 0 1 1-3.8 0a1.9 1.9 0 1 1 3.8 0M5.4 7.2l5-2.6M5.4 8.8l5 2.6',
   // A package.
   services: 'M8 1.8 13.5 4.9v6.2L8 14.2 2.5 11.1V4.9zM2.5 4.9 8 8l5.5-3.1M8 8v6.2',
+  // A pulse.
+  traffic: 'M1.5 8.5h2.8L6.3 3l3.4 10 2-4.5h2.8',
   // A server rack.
   nodes: 'M2 2.5h12v4.7H2zM2 8.8h12v4.7H2zM4.8 4.85h.01M4.8 11.15h.01',
   // A shield with a check mark.

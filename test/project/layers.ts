@@ -47,6 +47,7 @@ export const UI_LAYERS = [
   'federation',
   'intentions',
   'services',
+  'traffic',
   'nodes',
   'keys',
   'config',

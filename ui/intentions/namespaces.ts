@@ -29,8 +29,13 @@ export function wildcardOf(service: string): string {
 /** Returns a service's confirmed namespace, or undefined if its name is not qualified. */
 export type NamespaceLookup = (service: string) => string | undefined
 
-/** Watches the namespaces of these services in all datacenters. Sends no request if no name can be qualified. */
-export function useNamespaces(services: readonly string[]): NamespaceLookup {
+/**
+ * Watches the namespaces of these services in all datacenters. Sends no request if no name can be qualified.
+ *
+ * @param options.infersUnlisted - take the namespace from the name if no catalog lists the service, for example because
+ *   its datacenter is down
+ */
+export function useNamespaces(services: readonly string[], { infersUnlisted = false } = {}): NamespaceLookup {
   const datacenters = useDatacenters()
   const names = [...new Set(services)].filter((name) => name.includes('_') && !name.endsWith('*')).sort()
   const about = names.length > MAX_NAMES_IN_QUERY ? [] : names.map((name) => ['about', name])
@@ -41,9 +46,12 @@ export function useNamespaces(services: readonly string[]): NamespaceLookup {
     { polls: true },
   )
   return useMemo(() => {
-    const qualified = lives.flatMap(({ value }) => value ?? []).filter(({ Namespace }) => Namespace)
+    const all = lives.flatMap(({ value }) => value ?? [])
+    const qualified = all.filter(({ Namespace }) => Namespace)
     const namespaces = new Map(qualified.map(({ Name, Namespace }) => [Name, Namespace]))
-    return (service) => namespaces.get(service)
+    if (!infersUnlisted) return (service) => namespaces.get(service)
+    const listed = new Set(all.map(({ Name }) => Name))
+    return (service) => (listed.has(service) ? namespaces.get(service) : QUALIFIED.exec(service)?.[1])
   }, [lives.length, ...lives.map(({ value }) => value)])
 }
 

@@ -5,7 +5,17 @@
 import { computed, signal } from '@preact/signals'
 import { facts } from '../server/facts.ts'
 
-export const PAGES = ['federation', 'services', 'nodes', 'intentions', 'kv', 'config', 'acls', 'settings'] as const
+export const PAGES = [
+  'federation',
+  'services',
+  'traffic',
+  'nodes',
+  'intentions',
+  'kv',
+  'config',
+  'acls',
+  'settings',
+] as const
 /** A page in the navigation. */
 export type PageName = (typeof PAGES)[number]
 

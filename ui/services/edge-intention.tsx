@@ -1,6 +1,7 @@
 /**
- * The dialog for allowing or denying a call from the topology diagram.
+ * The dialog for allowing or denying a call from the topology diagram or the traffic graph.
  */
+import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Decision, ServicePair } from '../intentions/decisions.ts'
 import {
@@ -22,7 +23,11 @@ export interface EdgeIntentionProps {
   readonly datacenter: string
   readonly pair: ServicePair
   readonly decision: Decision
+  /** Whether the form starts with "allowed" rather than with the current decision. */
+  readonly proposesAllow?: boolean
   readonly onClose: () => void
+  /** Shown below the explanation. */
+  readonly children?: ComponentChildren
 }
 
 /**
@@ -37,7 +42,7 @@ export function describeCall({ source, sourceDatacenter, destination }: ServiceP
  * Explains the current intention decision for a call, and lets the user change it. By default, the change applies only
  * to calls from the source service's datacenter.
  */
-export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeIntentionProps) {
+export function EdgeIntention({ datacenter, pair, decision, proposesAllow, onClose, children }: EdgeIntentionProps) {
   const { source, sourceDatacenter, destination } = pair
   const { verdict, intention, managed } = decision
   const isExact =
@@ -76,10 +81,11 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
       {managed !== undefined && (
         <ManagedByKubernetes kind="service-intentions" name={destination} meta={managed.Meta} />
       )}
+      {children}
       {isPlain && (
         <>
           {!hasOwn && <Callers pair={pair} isForAll={isForAll} onChange={setForAll} />}
-          <Fields isDenied={verdict === 'denied'} description={begun?.Description} />
+          <Fields isDenied={verdict === 'denied' && !proposesAllow} description={begun?.Description} />
           <p class="soft">{reachOf(pair, isForAll)}</p>
         </>
       )}

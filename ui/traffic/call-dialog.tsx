@@ -1,0 +1,90 @@
+/**
+ * The dialog of one call: its figures and, if it was denied, the intention that would allow it.
+ */
+import { useState } from 'preact/hooks'
+import { useDecisions } from '../intentions/decisions.ts'
+import { DEFAULT_NAMESPACE, localName } from '../intentions/namespaces.ts'
+import { Dialog } from '../parts/dialog.tsx'
+import { CopyButton, DefinitionList } from '../parts/parts.tsx'
+import { latencyText, percentText, requestRateText } from '../parts/traffic-figures.ts'
+import { rateText } from '../parts/units.tsx'
+import type { TrafficFigures } from '../server/traffic.ts'
+import { EdgeIntention } from '../services/edge-intention.tsx'
+import { type Call, callText } from './calls.ts'
+
+interface CallDialogProps {
+  readonly datacenter: string
+  readonly call: Call
+  /** The length of the period that the figures cover. */
+  readonly seconds: number
+  readonly onClose: () => void
+}
+
+export function CallDialog(props: CallDialogProps) {
+  const { call, seconds, onClose } = props
+  // The dialog must not change its kind under the user when the denials leave the period.
+  const [isDenied] = useState(call.figures.Denied > 0 && call.from.service !== '')
+  if (isDenied) return <DeniedCall {...props} />
+  return (
+    <Dialog title={callText(call)} onDone={async () => {}} onClose={onClose}>
+      <Figures figures={call.figures} seconds={seconds} />
+    </Dialog>
+  )
+}
+
+function DeniedCall({ datacenter, call: { from, to, figures }, seconds, onClose }: CallDialogProps) {
+  const pair = { source: from.service, sourceDatacenter: from.datacenter, destination: to.service }
+  const decision = useDecisions(datacenter, [pair])(pair)
+  // The form starts from the intention that it is first rendered with, and stays open while a decision reloads.
+  const [isLoaded, setLoaded] = useState(false)
+  if (!isLoaded && decision.verdict === 'asking') return null
+  if (!isLoaded) setLoaded(true)
+  return (
+    <EdgeIntention datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
+      {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
+      <Figures figures={figures} seconds={seconds} />
+    </EdgeIntention>
+  )
+}
+
+/** The entry that allows a call in a ServiceIntentions resource, which the UI cannot edit. */
+function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
+  // A source without a namespace would be taken to be in the destination's.
+  const namespace = from.namespace ?? (to.namespace === undefined ? undefined : DEFAULT_NAMESPACE)
+  const fields = { name: localName(from.service, from.namespace), namespace, datacenter: from.datacenter }
+  const lines = Object.entries(fields).flatMap(([name, value]) => (value ? [`${name}: ${JSON.stringify(value)}`] : []))
+  const yaml = `- ${[...lines, 'action: allow'].join('\n  ')}`
+  return (
+    <div>
+      <p>
+        To allow the call, put this entry in <code>spec.sources</code>. It replaces any entry for the same caller and
+        datacenter. <CopyButton text={yaml} />
+      </p>
+      <pre>{yaml}</pre>
+    </div>
+  )
+}
+
+/** Lists the figures that apply to the traffic. */
+function Figures({ figures, seconds }: { readonly figures: TrafficFigures; readonly seconds: number }) {
+  const { Requests, Errors, Denied, Connections, FailedConnections, OpenConnections, BytesSent, BytesReceived } =
+    figures
+  const { RequestsPerSecond, SuccessRate, P50Ms, P95Ms, P99Ms } = figures
+  const count = (value: number) => value.toLocaleString('en')
+  const latencies = `p50 ${latencyText(P50Ms)}, p95 ${latencyText(P95Ms)}, p99 ${latencyText(P99Ms)}`
+  const connections = `${count(Connections)} new, ${count(OpenConnections)} open, ${count(FailedConnections)} failed`
+  const data = `${rateText(BytesSent / seconds)} sent, ${rateText(BytesReceived / seconds)} received`
+  return (
+    <DefinitionList
+      rows={[
+        ['Requests', Requests === 0 ? '' : `${count(Requests)} (${requestRateText(RequestsPerSecond)})`],
+        ['Success rate', SuccessRate === null ? '' : percentText(SuccessRate)],
+        ['Errors', Errors === 0 ? '' : count(Errors)],
+        ['Denied', Denied === 0 ? '' : count(Denied)],
+        ['Latency', P50Ms === null ? '' : latencies],
+        ['Connections', Connections + OpenConnections + FailedConnections === 0 ? '' : connections],
+        ['Data', BytesSent + BytesReceived === 0 ? '' : data],
+      ]}
+    />
+  )
+}

@@ -1,0 +1,115 @@
+/**
+ * The calls as a table, which has everything that the graph groups or leaves out.
+ */
+import { useMemo, useState } from 'preact/hooks'
+import { type ListFilter, selectedValue } from '../parts/search.tsx'
+import {
+  amountText,
+  errorShare,
+  latencyText,
+  NO_FIGURE,
+  percentText,
+  trafficHealth,
+  volumeText,
+} from '../parts/traffic-figures.ts'
+import { ServiceName } from '../services/service-name.tsx'
+import { type Call, type CallEnd, callText, rankOf, volumeOf } from './calls.ts'
+import { trafficUrl } from './links.ts'
+
+export const SORT: ListFilter = {
+  name: 'sort',
+  label: 'Sort',
+  options: { problems: 'problems first', name: 'by name', volume: 'busiest first', latency: 'slowest first' },
+}
+/** The calls arrive sorted by name, which breaks ties. */
+const ORDERS: Readonly<Record<string, (call: Call) => number>> = {
+  problems: ({ figures }) => rankOf(figures),
+  volume: ({ figures }) => -volumeOf(figures),
+  latency: ({ figures }) => -(figures.P95Ms ?? -1),
+}
+const ROWS_AT_ONCE = 50
+const ERROR_CLASSES: Readonly<Record<string, string>> = { critical: 'wrong', warning: 'doubtful' }
+
+interface CallTableProps {
+  readonly calls: readonly Call[]
+  readonly onOpen: (call: Call) => void
+}
+
+export function CallTable({ calls, onOpen }: CallTableProps) {
+  const [limit, setLimit] = useState(ROWS_AT_ONCE)
+  const order = ORDERS[selectedValue(SORT)]
+  const sorted = useMemo(
+    () => (order === undefined ? calls : calls.toSorted((left, right) => order(left) - order(right))),
+    [calls, order],
+  )
+  return (
+    <>
+      <table class="card traffic-table" aria-labelledby="calls">
+        <thead>
+          <tr>
+            {['Caller', 'Callee', 'Rate', 'Errors', 'p50', 'p95', 'p99', 'Denied'].map((title) => (
+              <th key={title} scope="col">
+                {title}
+              </th>
+            ))}
+            <th scope="col">
+              <span class="unseen">Action</span>
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {sorted.slice(0, limit).map((call) => (
+            <Row key={call.key} call={call} onOpen={onOpen} />
+          ))}
+        </tbody>
+      </table>
+      {calls.length > limit && (
+        <button type="button" onClick={() => setLimit(limit + ROWS_AT_ONCE)}>
+          Show {Math.min(ROWS_AT_ONCE, calls.length - limit)} more
+        </button>
+      )}
+    </>
+  )
+}
+
+function Row({ call, onOpen }: { readonly call: Call; readonly onOpen: (call: Call) => void }) {
+  const { from, to, figures } = call
+  const isDenied = figures.Denied > 0
+  return (
+    <tr>
+      <End title="Caller" end={from} />
+      <End title="Callee" end={to} />
+      <td data-label="Rate">{volumeText(figures) || NO_FIGURE}</td>
+      <td data-label="Errors" class={ERROR_CLASSES[trafficHealth(figures)]}>
+        {percentText(errorShare(figures))}
+      </td>
+      <td data-label="p50">{latencyText(figures.P50Ms)}</td>
+      <td data-label="p95">{latencyText(figures.P95Ms)}</td>
+      <td data-label="p99">{latencyText(figures.P99Ms)}</td>
+      <td data-label="Denied" class={isDenied ? 'wrong' : undefined}>
+        {amountText(figures.Denied)}
+      </td>
+      <td>
+        <button type="button" class="small" onClick={() => onOpen(call)}>
+          {isDenied && from.service !== '' ? 'Allow…' : 'Details'}
+          <span class="unseen"> {callText(call)}</span>
+        </button>
+      </td>
+    </tr>
+  )
+}
+
+function End({ title, end }: { readonly title: string; readonly end: CallEnd }) {
+  return (
+    <td data-label={title} class="end">
+      {end.service === '' ? (
+        <span class="soft">{end.label}</span>
+      ) : (
+        <a href={trafficUrl({ focus: end.key })}>
+          <ServiceName name={end.service} namespace={end.namespace} />
+        </a>
+      )}{' '}
+      <bdi class="badge">{end.datacenter}</bdi>
+    </td>
+  )
+}

@@ -1,0 +1,119 @@
+/**
+ * The rows of the Traffic page: one call for each caller and callee, and the filters that select among them.
+ */
+import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
+import { trafficHealth } from '../parts/traffic-figures.ts'
+import type { TrafficEdge, TrafficFigures } from '../server/traffic.ts'
+
+/** Stands for the callers that the token may not read. */
+export const HIDDEN_CALLERS = 'hidden callers'
+
+/** One end of a call: a service in a datacenter. */
+export interface CallEnd {
+  /** `<datacenter>/<service>`, as in the page's `focus` parameter. */
+  readonly key: string
+  /** `<datacenter>/<namespace>`, as in the page's `source` and `destination` parameters. */
+  readonly groupKey: string
+  /** The qualified name; empty for hidden callers. */
+  readonly service: string
+  readonly namespace: string | undefined
+  readonly datacenter: string
+  readonly label: string
+}
+
+/** The traffic from one service to another. */
+export interface Call {
+  readonly key: string
+  readonly from: CallEnd
+  readonly to: CallEnd
+  readonly figures: TrafficFigures
+}
+
+/** Converts the API's edges to calls, sorted by name. */
+export function callsOf(edges: readonly TrafficEdge[], namespaceOf: NamespaceLookup): readonly Call[] {
+  const endOf = (service: string, datacenter: string): CallEnd => {
+    const namespace = namespaceOf(service)
+    const key = `${datacenter}/${service}`
+    if (service === '') return { key, groupKey: key, service, namespace, datacenter, label: HIDDEN_CALLERS }
+    const groupKey = `${datacenter}/${namespace ?? DEFAULT_NAMESPACE}`
+    return { key, groupKey, service, namespace, datacenter, label: serviceLabel(service, namespace) }
+  }
+  return edges
+    .map((edge) => {
+      const from = endOf(edge.Source, edge.SourceDatacenter || edge.DestinationDatacenter)
+      const to = endOf(edge.Destination, edge.DestinationDatacenter)
+      return { key: `${edge.SourceDatacenter}/${edge.Source}\n${to.key}`, from, to, figures: edge.Figures }
+    })
+    .sort(byKey)
+}
+
+/** Comparator that sorts by key. */
+export function byKey(left: { readonly key: string }, right: { readonly key: string }): number {
+  return left.key < right.key ? -1 : left.key > right.key ? 1 : 0
+}
+
+/** Names both ends of a call for people: "web in dc1 to prod/api in dc2". */
+export function callText({ from, to }: { readonly [end in 'from' | 'to']: Pick<CallEnd, 'label' | 'datacenter'> }) {
+  return `${from.label} in ${from.datacenter} to ${to.label} in ${to.datacenter}`
+}
+
+/** How traffic is drawn, most urgent first. */
+export const LOOKS = ['critical', 'denied', 'warning', 'passing'] as const
+export type Look = (typeof LOOKS)[number]
+
+export function lookOf(figures: TrafficFigures): Look {
+  const health = trafficHealth(figures)
+  if (health === 'critical') return health
+  if (figures.Denied > 0) return 'denied'
+  return health === 'warning' ? health : 'passing'
+}
+
+/** Ranks traffic by urgency; the most urgent has the lowest rank. */
+export function rankOf(figures: TrafficFigures): number {
+  return LOOKS.indexOf(lookOf(figures))
+}
+
+/** The number of requests or connections, by which calls are compared. */
+export function volumeOf({ Requests, Connections, OpenConnections, Denied }: TrafficFigures): number {
+  return Math.max(Requests, Connections, OpenConnections, Denied)
+}
+
+/** The page's filters. An empty value matches everything. */
+export interface CallFilter {
+  /** Part of a service's name, in lower case. */
+  readonly text: string
+  readonly namespace: string
+  readonly datacenter: string
+  /** The key of a service. */
+  readonly focus: string
+  /** The group keys of the caller and of the callee. */
+  readonly source: string
+  readonly destination: string
+  /** `errors`, `denied` or `remote`. */
+  readonly only: string
+}
+
+/** Whether a service is in the namespace and the datacenter that the filter asks for. */
+export function isInScope(end: CallEnd, { namespace, datacenter }: CallFilter): boolean {
+  return (
+    (namespace === '' || (end.service !== '' && (end.namespace ?? DEFAULT_NAMESPACE) === namespace)) &&
+    (datacenter === '' || end.datacenter === datacenter)
+  )
+}
+
+/** Selects the calls of which one end matches the filter. */
+export function filterCalls(calls: readonly Call[], filter: CallFilter): readonly Call[] {
+  const { text, focus, source, destination, only } = filter
+  const matches = (end: CallEnd) =>
+    isInScope(end, filter) && [end.service, end.label].some((name) => name.toLowerCase().includes(text))
+  return calls.filter(
+    ({ from, to, figures }) =>
+      (matches(from) || matches(to)) &&
+      (focus === '' || from.key === focus || to.key === focus) &&
+      (source === '' || from.groupKey === source) &&
+      (destination === '' || to.groupKey === destination) &&
+      (only !== 'errors' || figures.Errors + figures.FailedConnections > 0) &&
+      (only !== 'denied' || figures.Denied > 0) &&
+      (only !== 'remote' || from.datacenter !== to.datacenter),
+  )
+}

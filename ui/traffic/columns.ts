@@ -1,0 +1,62 @@
+/**
+ * Assigns the nodes of a call graph to columns, so that most calls go from left to right.
+ */
+
+/** An edge between two nodes, by their keys. */
+export interface Link {
+  readonly from: string
+  readonly to: string
+}
+
+/**
+ * Puts each node to the right of its callers, except where a call closes a cycle. If that takes more than `maxColumns`,
+ * each node is put to the right of its nearest caller only, and the last column takes the rest.
+ *
+ * @returns the column of each node, from 0, without empty columns
+ */
+export function columnsOf(nodes: readonly string[], links: readonly Link[], maxColumns: number): Map<string, number> {
+  const callees = Map.groupBy(
+    links.filter(({ from, to }) => from !== to),
+    ({ from }) => from,
+  )
+  const calleesOf = (node: string) => (callees.get(node) ?? []).map(({ to }) => to)
+  const called = new Set(nodes.flatMap(calleesOf))
+  // Start at the entry points, and in a cycle at the node with the most callees.
+  const starts = nodes.toSorted(
+    (left, right) =>
+      Number(called.has(left)) - Number(called.has(right)) || calleesOf(right).length - calleesOf(left).length,
+  )
+  const longest = byLongestPath(starts, calleesOf)
+  if (Math.max(0, ...longest.values()) < maxColumns) return longest
+  const columns = new Map(starts.filter((node) => !called.has(node)).map((node) => [node, 0]))
+  for (const start of starts) {
+    if (!columns.has(start)) columns.set(start, 0)
+    // A map's iterator also visits the entries that are added on the way, which makes this a breadth-first search.
+    for (const [node, column] of columns)
+      for (const callee of calleesOf(node))
+        if (!columns.has(callee)) columns.set(callee, Math.min(column + 1, maxColumns - 1))
+  }
+  return columns
+}
+
+function byLongestPath(starts: readonly string[], calleesOf: (node: string) => readonly string[]): Map<string, number> {
+  const seen = new Set<string>()
+  const callersFirst: string[] = []
+  const visit = (node: string) => {
+    if (seen.has(node)) return
+    seen.add(node)
+    for (const callee of calleesOf(node)) visit(callee)
+    callersFirst.unshift(node)
+  }
+  for (const start of starts) visit(start)
+  const columns = new Map<string, number>()
+  const done = new Set<string>()
+  for (const node of callersFirst) {
+    const column = columns.get(node) ?? 0
+    columns.set(node, column)
+    done.add(node)
+    for (const callee of calleesOf(node))
+      if (!done.has(callee)) columns.set(callee, Math.max(columns.get(callee) ?? 0, column + 1))
+  }
+  return columns
+}

@@ -1,0 +1,119 @@
+/**
+ * Reduces any number of calls to a graph that a person can read: it groups services by namespace, and draws a limited
+ * number of edges.
+ */
+import { DEFAULT_NAMESPACE } from '../intentions/namespaces.ts'
+import { sumOfFigures } from '../parts/traffic-figures.ts'
+import type { TrafficFigures } from '../server/traffic.ts'
+import { byKey, type Call, type CallEnd, type CallFilter, isInScope, rankOf, volumeOf } from './calls.ts'
+
+/** With more edges, lines cross too often to follow. */
+export const MAX_EDGES = 30
+
+/** A service, or the services of one namespace in one datacenter. */
+export interface GraphNode {
+  readonly key: string
+  readonly datacenter: string
+  readonly label: string
+  readonly isGroup: boolean
+  /** The service; for a group, one of its services. */
+  readonly end: CallEnd
+  readonly services: ReadonlySet<string>
+  /** The selected calls to the node, including those within a group and those that are not drawn. */
+  readonly received: readonly Call[]
+}
+
+/** The calls from one node to another. */
+export interface GraphEdge {
+  readonly key: string
+  readonly from: GraphNode
+  readonly to: GraphNode
+  readonly calls: readonly Call[]
+  readonly figures: TrafficFigures
+}
+
+/** Nodes and edges are sorted by key, so that the layout does not depend on the figures. */
+export interface Graph {
+  readonly nodes: readonly GraphNode[]
+  readonly edges: readonly GraphEdge[]
+  /** The number of edges that are not drawn. */
+  readonly omitted: number
+}
+
+/**
+ * Builds the graph of the selected calls.
+ *
+ * @param grouping - `services`, `namespaces`, or `auto` to group only if there are too many calls
+ * @param drawn - the keys of the edges on the screen, which stay unless more urgent ones need their place
+ */
+export function graphOf(
+  calls: readonly Call[],
+  filter: CallFilter,
+  grouping: string,
+  drawn: ReadonlySet<string>,
+): Graph {
+  const { nodes, edges } = merge(calls, groupingRule(calls, filter, grouping))
+  const kept = edges
+    .toSorted(
+      (left, right) =>
+        rankOf(left.figures) - rankOf(right.figures) ||
+        Number(drawn.has(right.key)) - Number(drawn.has(left.key)) ||
+        volumeOf(right.figures) - volumeOf(left.figures),
+    )
+    .slice(0, MAX_EDGES)
+  const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
+  // A group can have calls only within itself, and so no edge.
+  const alone = nodes
+    .filter((node) => node.isGroup && !linked.has(node))
+    .map((node) => ({ node, rank: rankOf(sumOfFigures(node.received.map(({ figures }) => figures))) }))
+    .sort((left, right) => left.rank - right.rank)
+    .slice(0, MAX_EDGES)
+  return {
+    nodes: [...linked, ...alone.map(({ node }) => node)].sort(byKey),
+    edges: kept.sort(byKey),
+    omitted: edges.length - kept.length,
+  }
+}
+
+/** Decides which services are drawn as part of their namespace. What the user has asked to see is never grouped. */
+function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: string): (end: CallEnd) => boolean {
+  const isAskedFor = (end: CallEnd) =>
+    end.key === filter.focus ||
+    end.groupKey === filter.source ||
+    end.groupKey === filter.destination ||
+    (filter.namespace !== '' && isInScope(end, filter))
+  const namespaces = new Set(calls.flatMap(({ from, to }) => [from.namespace, to.namespace]))
+  const isGrouped = grouping === 'auto' ? calls.length > MAX_EDGES && namespaces.size > 1 : grouping === 'namespaces'
+  return (end) => isGrouped && end.service !== '' && !isAskedFor(end)
+}
+
+function merge(calls: readonly Call[], isGrouped: (end: CallEnd) => boolean): Pick<Graph, 'nodes' | 'edges'> {
+  const nodes = new Map<string, GraphNode & { services: Set<string>; received: Call[] }>()
+  const nodeOf = (end: CallEnd) => {
+    const isGroup = isGrouped(end)
+    const key = isGroup ? `${end.groupKey} group` : `${end.key} service`
+    const label = isGroup ? (end.namespace ?? DEFAULT_NAMESPACE) : end.label
+    const { datacenter } = end
+    const node = nodes.get(key) ?? { key, datacenter, label, isGroup, end, services: new Set(), received: [] }
+    nodes.set(key, node)
+    node.services.add(end.service)
+    return node
+  }
+  const edges = new Map<string, Omit<GraphEdge, 'figures'> & { calls: Call[] }>()
+  for (const call of calls) {
+    const [from, to] = [nodeOf(call.from), nodeOf(call.to)]
+    to.received.push(call)
+    if (from === to && from.isGroup) continue
+    const key = `${from.key}\n${to.key}`
+    const edge = edges.get(key) ?? { key, from, to, calls: [] }
+    edges.set(key, edge)
+    edge.calls.push(call)
+  }
+  return {
+    nodes: [...nodes.values()],
+    edges: [...edges.values()].map((edge) => ({
+      ...edge,
+      figures: sumOfFigures(edge.calls.map((call) => call.figures)),
+    })),
+  }
+}

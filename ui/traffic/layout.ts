@@ -1,0 +1,217 @@
+/**
+ * The geometry of the traffic graph, in pixels: a horizontal band for each datacenter, and columns from callers to
+ * callees.
+ *
+ * Nothing can overlap. A node has a row for each edge that enters it, with room for the edge's label, and an edge that
+ * passes a column has a lane of its own there. The result depends on the names only, so changing figures move nothing.
+ */
+import { columnsOf } from './columns.ts'
+import type { Graph, GraphEdge, GraphNode } from './graph.ts'
+
+/** The width of the area before a node that holds the labels, and the height of one label's row. */
+export const [LABEL_WIDTH, ROW_HEIGHT] = [96, 36]
+export const ARROW_WIDTH = 7
+const [NODE_WIDTH, NODE_HEIGHT, GROUP_HEIGHT, LANE_HEIGHT] = [140, 46, 62, 2]
+/** The range of the width between columns, in which lines curve. */
+const [MIN_BEND, MAX_BEND] = [44, 200]
+const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [20, 36, 10, 12]
+/** The graph may scroll sideways rather than have fewer columns. */
+const MIN_COLUMNS = 4
+
+export interface Box {
+  readonly left: number
+  readonly top: number
+  readonly width: number
+  readonly height: number
+}
+
+/** An edge's SVG path, and the point at which it enters its callee. */
+export interface Route {
+  readonly path: string
+  readonly x: number
+  readonly y: number
+}
+
+export interface Layout {
+  readonly width: number
+  readonly height: number
+  readonly bands: readonly { readonly datacenter: string; readonly top: number; readonly height: number }[]
+  /** By node key, in reading order: datacenter, column, row. */
+  readonly boxes: ReadonlyMap<string, Box>
+  /** By edge key. */
+  readonly routes: ReadonlyMap<string, Route>
+}
+
+/** A place in a column, for a node or for a lane. */
+interface Slot {
+  readonly datacenter: string
+  readonly column: number
+  readonly height: number
+  readonly neighbours: Slot[]
+  /** The vertical centre. */
+  y: number
+}
+
+/**
+ * Lays out a graph.
+ * @param datacenters - the order of the bands
+ * @param available - the width to fill; the result is wider if the columns do not fit
+ */
+export function layOut(graph: Graph, datacenters: readonly string[], available: number): Layout {
+  const pitch = MIN_BEND + LABEL_WIDTH + NODE_WIDTH
+  const columns = columnsOf(
+    graph.nodes.map(({ key }) => key),
+    graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key })),
+    Math.max(MIN_COLUMNS, 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)),
+  )
+  const { slots, nodeSlots, chains } = slotsOf(graph, columns)
+  const count = Math.max(0, ...columns.values()) + 1
+  const bands = arrange(slots, datacenters, count)
+
+  // The first column needs room for labels only if a call returns to it, and the last only if a call leaves it.
+  const before = graph.edges.some(({ to }) => columns.get(to.key) === 0) ? LABEL_WIDTH + MIN_BEND / 2 : 0
+  const after = graph.edges.some(({ from }) => columns.get(from.key) === count - 1) ? MIN_BEND / 2 : 0
+  const fixed = 2 * PADDING + before + after + count * NODE_WIDTH + (count - 1) * LABEL_WIDTH
+  const bend = Math.max(MIN_BEND, Math.min(MAX_BEND, Math.floor((available - fixed) / Math.max(1, count - 1))))
+  const leftOf = ({ column }: Slot) => PADDING + before + column * (NODE_WIDTH + bend + LABEL_WIDTH)
+
+  const boxes = new Map<string, Box>()
+  const routes = new Map<string, Route>()
+  const bandOf = (slot: Slot) => bands.findIndex(({ datacenter }) => datacenter === slot.datacenter)
+  const inReadingOrder = [...nodeSlots].sort(
+    ([, left], [, right]) => bandOf(left) - bandOf(right) || left.column - right.column || left.y - right.y,
+  )
+  for (const [node, slot] of inReadingOrder) {
+    boxes.set(node.key, { left: leftOf(slot), top: slot.y - slot.height / 2, width: NODE_WIDTH, height: slot.height })
+    const entering = [...chains]
+      .filter(([edge]) => edge.to === node)
+      .sort(([, left], [, right]) => (left.at(-2)?.y ?? 0) - (right.at(-2)?.y ?? 0))
+    for (const [row, [edge, chain]] of entering.entries()) {
+      const y = slot.y + (row - (entering.length - 1) / 2) * ROW_HEIGHT
+      routes.set(edge.key, { path: pathOf(chain, y, leftOf), x: leftOf(slot), y })
+    }
+  }
+  const last = bands.at(-1)
+  return { width: fixed + (count - 1) * bend, height: last ? last.top + last.height : 0, bands, boxes, routes }
+}
+
+/** Creates the slots, and for each edge the chain of slots from its caller through lanes to its callee. */
+function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) {
+  const nodeSlots = new Map<GraphNode, Slot>()
+  for (const node of nodes) {
+    const rows = edges.filter(({ to }) => to === node).length
+    const height = Math.max(node.isGroup ? GROUP_HEIGHT : NODE_HEIGHT, rows * ROW_HEIGHT)
+    nodeSlots.set(node, {
+      datacenter: node.datacenter,
+      column: columns.get(node.key) ?? 0,
+      height,
+      neighbours: [],
+      y: 0,
+    })
+  }
+  const lanes = new Map<string, Slot>()
+  const chains = new Map<GraphEdge, readonly Slot[]>()
+  for (const edge of edges) {
+    const [from, to] = [nodeSlots.get(edge.from), nodeSlots.get(edge.to)]
+    if (from === undefined || to === undefined) continue
+    const isForward = to.column > from.column
+    const passed = isForward
+      ? Array.from({ length: to.column - from.column - 1 }, (_, step) => from.column + 1 + step)
+      : Array.from({ length: from.column - to.column + 1 }, (_, step) => from.column - step)
+    // The edges of one caller share their lanes, which keeps the graph small.
+    const between = passed.map((column) => {
+      const key = `${column} ${edge.from.key}`
+      const lane = lanes.get(key) ?? { datacenter: from.datacenter, column, height: LANE_HEIGHT, neighbours: [], y: 0 }
+      lanes.set(key, lane)
+      return lane
+    })
+    let previous = from
+    for (const slot of [...between, to]) {
+      previous.neighbours.push(slot)
+      slot.neighbours.push(previous)
+      previous = slot
+    }
+    chains.set(edge, [from, ...between, to])
+  }
+  return { slots: [...nodeSlots.values(), ...lanes.values()], nodeSlots, chains }
+}
+
+/** Sets the vertical positions: each slot moves towards its neighbours, which removes most crossings. */
+function arrange(slots: readonly Slot[], order: readonly string[], count: number): Layout['bands'] {
+  const byDatacenter = Map.groupBy(slots, ({ datacenter }) => datacenter)
+  let top = 0
+  const bands = [...new Set([...order, ...byDatacenter.keys()])].flatMap((datacenter) => {
+    const own = byDatacenter.get(datacenter)
+    if (own === undefined) return []
+    const stacks = Array.from({ length: count }, (_, column) => own.filter((slot) => slot.column === column))
+    const height = BAND_TITLE + Math.max(...stacks.map(heightOf)) + SPACING
+    const band = { datacenter, top, height, stacks }
+    top += height + BAND_GAP
+    return [band]
+  })
+  const sweep = (direction: 1 | -1, isFirst = false) => {
+    for (let step = 0; step < count; step++) {
+      const column = direction === 1 ? step : count - 1 - step
+      for (const { top, height, stacks } of bands) {
+        const [start, end] = [top + BAND_TITLE, top + height - SPACING]
+        const wanted = (stacks[column] ?? []).map((slot) => {
+          const placed = slot.neighbours.filter((other) => (column - other.column) * direction >= (isFirst ? 1 : 0))
+          const mean = placed.reduce((sum, other) => sum + other.y, 0) / placed.length
+          return { slot, y: placed.length > 0 ? mean : isFirst ? (start + end) / 2 : slot.y }
+        })
+        stack(wanted, start, end)
+      }
+    }
+  }
+  sweep(1, true)
+  for (const direction of [-1, 1, -1, 1] as const) sweep(direction)
+  return bands.map(({ datacenter, top, height }) => ({ datacenter, top, height }))
+}
+
+function heightOf(slots: readonly Slot[]): number {
+  return slots.reduce((sum, { height }) => sum + height + SPACING, -SPACING)
+}
+
+/** Puts slots as near to their wanted positions as they fit. Slots that collide form a block around their mean. */
+function stack(wanted: readonly { slot: Slot; y: number }[], start: number, end: number): void {
+  const blocks: { slots: Slot[]; sum: number; top: number }[] = []
+  for (const { slot, y } of wanted.toSorted((left, right) => left.y - right.y)) {
+    const block = { slots: [slot], sum: y, top: 0 }
+    for (;;) {
+      const height = heightOf(block.slots)
+      block.top = Math.round(Math.max(start, Math.min(end - height, block.sum / block.slots.length - height / 2)))
+      const above = blocks.at(-1)
+      if (above === undefined || above.top + heightOf(above.slots) + SPACING <= block.top) break
+      blocks.pop()
+      block.slots.unshift(...above.slots)
+      block.sum += above.sum
+    }
+    blocks.push(block)
+  }
+  for (let { slots, top } of blocks) {
+    for (const slot of slots) {
+      slot.y = top + slot.height / 2
+      top += slot.height + SPACING
+    }
+  }
+}
+
+/** Draws a chain. A call that does not go to the right turns into its lanes, runs left, and turns again to its callee. */
+function pathOf(chain: readonly Slot[], endY: number, leftOf: (slot: Slot) => number): string {
+  const [from, ...rest] = chain
+  if (from === undefined) return ''
+  let [x, y, previous, heading] = [leftOf(from) + NODE_WIDTH, from.y, from, 1]
+  let path = `M${x} ${y}`
+  for (const [index, slot] of rest.entries()) {
+    const isLast = index === rest.length - 1
+    const isTurn = slot.column === previous.column
+    if (isTurn) heading = -heading
+    const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + NODE_WIDTH]
+    const [entry, exit] = heading === 1 ? [left, right] : [right, left]
+    const nextY = isLast ? endY : slot.y
+    const control = isTurn ? x - (heading * MIN_BEND * 2) / 3 : (x + entry) / 2
+    path += `C${control} ${y} ${control} ${nextY} ${entry} ${nextY}H${exit}`
+    ;[x, y, previous] = [exit, nextY, slot]
+  }
+  return path
+}

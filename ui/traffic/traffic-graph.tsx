@@ -1,0 +1,208 @@
+/**
+ * The traffic graph. Nodes and edge labels are links and buttons above an SVG that has only the lines.
+ */
+import { Fragment } from 'preact'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { localName, namespaceOption } from '../intentions/namespaces.ts'
+import { HealthMark } from '../parts/health.tsx'
+import { pluralize } from '../parts/parts.tsx'
+import {
+  amountText,
+  errorShare,
+  figuresText,
+  latencyText,
+  percentText,
+  sumOfFigures,
+  volumeText,
+} from '../parts/traffic-figures.ts'
+import type { TrafficFigures } from '../server/traffic.ts'
+import { type Call, callText, lookOf, rankOf, volumeOf } from './calls.ts'
+import type { Graph, GraphEdge, GraphNode } from './graph.ts'
+import { ARROW_WIDTH, type Box, LABEL_WIDTH, layOut, ROW_HEIGHT, type Route } from './layout.ts'
+import { trafficUrl } from './links.ts'
+
+interface TrafficGraphProps {
+  readonly graph: Graph
+  readonly datacenters: readonly string[]
+  /** The figures of all calls to each service, by its key. */
+  readonly totals: ReadonlyMap<string, TrafficFigures>
+  readonly focus: string
+  readonly onOpen: (call: Call) => void
+}
+
+export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: TrafficGraphProps) {
+  const frame = useRef<HTMLDivElement>(null)
+  const [available, setAvailable] = useState(0)
+  useLayoutEffect(() => {
+    const measure = () => setAvailable(frame.current?.clientWidth ?? 0)
+    measure()
+    addEventListener('resize', measure)
+    return () => removeEventListener('resize', measure)
+  }, [])
+  const { width, height, bands, boxes, routes } = useMemo(
+    () => layOut(graph, datacenters, available),
+    [graph, datacenters.join('\n'), available],
+  )
+  // The key of the node or edge under the pointer or with the keyboard focus.
+  const [pointed, setPointed] = useState('')
+  const lit = new Set(graph.edges.filter(({ key, from, to }) => [key, from.key, to.key].includes(pointed)))
+  const pointing = (key: string) => {
+    const [enter, leave] = [() => setPointed(key), () => setPointed('')]
+    return { onPointerEnter: enter, onPointerLeave: leave, onFocus: enter, onBlur: leave }
+  }
+  const nodes = new Map(graph.nodes.map((node) => [node.key, node]))
+  const busiest = Math.max(1, ...graph.edges.map(({ figures }) => volumeOf(figures)))
+  // Later lines cover earlier ones where they share a lane.
+  const lines = graph.edges.toSorted(
+    (left, right) => Number(lit.has(left)) - Number(lit.has(right)) || rankOf(right.figures) - rankOf(left.figures),
+  )
+  return (
+    <div class="traffic-graph" ref={frame}>
+      <div style={{ minWidth: `${width}px`, height: `${height}px` }}>
+        {bands.map(({ datacenter, top, height }) => (
+          <div key={datacenter} class="band" style={{ top: `${top}px`, height: `${height}px` }}>
+            <bdi>{datacenter}</bdi>
+          </div>
+        ))}
+        <svg width={width} height={height} aria-hidden="true">
+          {lines.map((edge) => {
+            const { path = '', x = 0, y = 0 } = routes.get(edge.key) ?? {}
+            const state = lit.size === 0 ? '' : lit.has(edge) ? 'lit' : 'dimmed'
+            return (
+              <g key={edge.key} class={`${lookOf(edge.figures)} ${state}`}>
+                <path d={path} stroke-width={1.25 + 2.25 * Math.sqrt(volumeOf(edge.figures) / busiest)} />
+                <polygon points={`${x},${y} ${x - ARROW_WIDTH - 1},${y - 5} ${x - ARROW_WIDTH - 1},${y + 5}`} />
+              </g>
+            )
+          })}
+        </svg>
+        {[...boxes].map(([key, box]) => {
+          const node = nodes.get(key)
+          if (node === undefined) return null
+          const entering = graph.edges
+            .flatMap((edge) => {
+              const route = edge.to === node ? routes.get(edge.key) : undefined
+              return route === undefined ? [] : [{ edge, route }]
+            })
+            .sort((left, right) => left.route.y - right.route.y)
+          const isFocus = !node.isGroup && node.end.key === focus
+          return (
+            <Fragment key={key}>
+              {entering.map(({ edge, route }) => (
+                <EdgeLabel key={edge.key} edge={edge} route={route} events={pointing(edge.key)} onOpen={onOpen} />
+              ))}
+              <Node node={node} box={box} total={totals.get(node.end.key)} isFocus={isFocus} events={pointing(key)} />
+            </Fragment>
+          )
+        })}
+      </div>
+    </div>
+  )
+}
+
+type Events = Readonly<Record<'onPointerEnter' | 'onPointerLeave' | 'onFocus' | 'onBlur', () => void>>
+
+function styleOf({ left, top, width, height }: Box) {
+  return { left: `${left}px`, top: `${top}px`, width: `${width}px`, height: `${height}px` }
+}
+
+/** The most urgent problem of some traffic, in a few characters; empty if there is none. */
+function problemText(figures: TrafficFigures): string {
+  if (lookOf(figures) === 'denied') return `${amountText(figures.Denied)} denied`
+  const share = errorShare(figures)
+  return share ? `${percentText(share)} errors` : ''
+}
+
+interface NodeProps {
+  readonly node: GraphNode
+  readonly box: Box
+  readonly total: TrafficFigures | undefined
+  readonly isFocus: boolean
+  readonly events: Events
+}
+
+function Node({ node, box, total, isFocus, events }: NodeProps) {
+  const { end, label, datacenter, isGroup, services, received } = node
+  const common = { style: styleOf(box), title: label, ...events }
+  if (end.service === '') {
+    return (
+      <span {...common} class="node hidden-callers" title="Services that your token may not read">
+        {label}
+      </span>
+    )
+  }
+  const where = <span class="unseen"> in {datacenter}, </span>
+  if (isGroup) {
+    // In a sum, a busy service would hide the failures of a quiet one.
+    const troubled = received.filter(({ figures }) => lookOf(figures) !== 'passing')
+    const isCritical = troubled.some(({ figures }) => lookOf(figures) !== 'warning')
+    const count = new Set(troubled.map(({ to }) => to.key)).size
+    const sum = sumOfFigures(received.map(({ figures }) => figures))
+    return (
+      <a {...common} class="node group" href={trafficUrl({ namespace: namespaceOption(label), datacenter })}>
+        <bdi class="name">{label}</bdi>
+        {where}
+        <small>{pluralize(services.size, 'service')}</small>
+        {count === 0 ? (
+          <small>{volumeText(sum)}</small>
+        ) : (
+          <small class={isCritical ? 'wrong' : 'doubtful'}>{count} with problems</small>
+        )}
+      </a>
+    )
+  }
+  const look = total === undefined ? 'passing' : lookOf(total)
+  const latency = total === undefined || total.P95Ms === null ? '' : `p95 ${latencyText(total.P95Ms)}`
+  return (
+    <a {...common} class="node" href={trafficUrl({ focus: end.key })} aria-current={isFocus ? 'true' : undefined}>
+      <span>
+        <bdi class="name">{localName(end.service, end.namespace)}</bdi>
+        {(look === 'critical' || look === 'warning') && <HealthMark health={look} />}
+      </span>
+      {where}
+      <span>
+        {end.namespace !== undefined && <small class="namespace">{end.namespace}</small>}
+        {latency !== '' && <small>{latency}</small>}
+      </span>
+    </a>
+  )
+}
+
+interface EdgeLabelProps {
+  readonly edge: GraphEdge
+  readonly route: Route
+  readonly events: Events
+  readonly onOpen: (call: Call) => void
+}
+
+/** The rate above the line and the problem below it. One call opens its details; several open their own graph. */
+function EdgeLabel({ edge, route: { x, y }, events, onOpen }: EdgeLabelProps) {
+  const { from, to, calls, figures } = edge
+  const description = `${callText(edge)}: ${figuresText(figures)}`
+  const common = {
+    class: `edge ${lookOf(figures)}`,
+    style: styleOf({ left: x - LABEL_WIDTH, top: y - ROW_HEIGHT / 2, width: LABEL_WIDTH, height: ROW_HEIGHT }),
+    title: description,
+    ...events,
+  }
+  const content = (
+    <>
+      <span class="unseen">{callText(edge)}: </span>
+      <span>{volumeText(figures)}</span> <strong>{problemText(figures)}</strong>
+    </>
+  )
+  const [call] = calls
+  if (call !== undefined && calls.length === 1) {
+    return (
+      <button {...common} type="button" onClick={() => onOpen(call)}>
+        {content}
+      </button>
+    )
+  }
+  const focus = [from, to].find(({ isGroup }) => !isGroup)?.end.key
+  return (
+    <a {...common} href={trafficUrl({ source: from.end.groupKey, destination: to.end.groupKey, focus })}>
+      {content}
+    </a>
+  )
+}

@@ -1,0 +1,205 @@
+/**
+ * The Traffic page: the calls between the services of all datacenters, as a graph and as a table.
+ */
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { useDatacenters } from '../federation/federation.ts'
+import { ANY_NAMESPACE, namespaceChoice, useNamespaces } from '../intentions/namespaces.ts'
+import { countOfTotal, Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { currentRoute, pathTo } from '../parts/router.ts'
+import { type ListFilter, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { CoverageBanner, SilentServices } from '../parts/traffic-coverage.tsx'
+import { figuresText, TRAFFIC_WINDOW } from '../parts/traffic-figures.ts'
+import { type TrafficFigures, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+import { CallDialog } from './call-dialog.tsx'
+import { CallTable, SORT } from './call-table.tsx'
+import { type Call, type CallFilter, callsOf, filterCalls } from './calls.ts'
+import { type Graph, graphOf } from './graph.ts'
+import { trafficUrl } from './links.ts'
+import { TrafficGraph } from './traffic-graph.tsx'
+
+const ONLY: ListFilter = {
+  name: 'only',
+  label: 'Calls',
+  options: { all: 'all', errors: 'with errors', denied: 'denied', remote: 'across datacenters' },
+}
+const GROUPING: ListFilter = {
+  name: 'group',
+  label: 'Group',
+  options: { auto: 'if large', services: 'never', namespaces: 'by namespace' },
+}
+
+export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
+  const live = useTraffic({ window: selectedValue(TRAFFIC_WINDOW) })
+  const edges = live.value?.Edges
+  const namespaceOf = useNamespaces(
+    (edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
+    { infersUnlisted: true },
+  )
+  const calls = useMemo(() => callsOf(edges ?? [], namespaceOf), [edges, namespaceOf])
+  const datacenters = useDatacenters()
+  const { filter, choices } = filterOf(calls, datacenters)
+  const isDenied = live.isPartial === true && calls.length === 0
+  return (
+    <Page title="Traffic" datacenter={datacenter}>
+      <Search label="Search by service" choices={choices} />
+      {!isDenied && <CoverageBanner datacenters={live.value?.Datacenters ?? null} />}
+      <QueryResult
+        live={live}
+        needs="service:read"
+        isEmpty={() => calls.length === 0}
+        empty={<NoTraffic summary={live.value} />}
+      >
+        {(summary) => <Calls {...{ datacenter, datacenters, summary, calls, filter }} />}
+      </QueryResult>
+      <SilentServices datacenters={live.value?.Datacenters ?? null} />
+    </Page>
+  )
+}
+
+/** Reads the filters from the URL. A selected namespace or datacenter remains an option while it has no traffic. */
+function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
+  const parameter = (name: string) => currentRoute.value.query.get(name) ?? ''
+  const namespace = parameter('namespace').replace(/^_/, '').replace(ANY_NAMESPACE, '')
+  const datacenter = parameter('datacenter')
+  const filter: CallFilter = {
+    text: searchText(),
+    namespace,
+    datacenter,
+    focus: parameter('focus'),
+    source: parameter('source'),
+    destination: parameter('destination'),
+    only: selectedValue(ONLY),
+  }
+  const namespaces = namespaceChoice([
+    namespace || undefined,
+    ...calls.flatMap(({ from, to }) => [from.namespace, to.namespace]),
+  ])
+  const names = [...new Set([...datacenters, datacenter || (datacenters[0] ?? '')])]
+  const where: ListFilter = {
+    name: 'datacenter',
+    label: 'Datacenter',
+    options: Object.fromEntries([['*', 'any'], ...names.map((name) => [name, name])]),
+  }
+  const choices = [TRAFFIC_WINDOW, names.length > 1 ? where : undefined, namespaces, ONLY, namespaces && GROUPING, SORT]
+  return { filter, choices: choices.filter((choice) => choice !== undefined) }
+}
+
+function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }) {
+  const isReported = summary?.Datacenters?.some(({ Proxies }) => Proxies > 0)
+  return (
+    <Notice title={`No traffic in the ${TRAFFIC_WINDOW.options[selectedValue(TRAFFIC_WINDOW)]}`}>
+      <p>{isReported ? '' : 'No proxy is reporting. '}A call through the mesh appears here within a few seconds.</p>
+    </Notice>
+  )
+}
+
+interface CallsProps {
+  readonly datacenter: string
+  readonly datacenters: readonly string[]
+  readonly summary: TrafficSummary
+  readonly calls: readonly Call[]
+  readonly filter: CallFilter
+}
+
+function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) {
+  const grouping = selectedValue(GROUPING)
+  const view = JSON.stringify([filter, grouping])
+  const selected = useMemo(() => filterCalls(calls, filter), [calls, view])
+  const drawn = useRef({ view, keys: new Set<string>() })
+  const graph = useMemo(() => {
+    const next = graphOf(selected, filter, grouping, drawn.current.view === view ? drawn.current.keys : new Set())
+    drawn.current = { view, keys: new Set(next.edges.map(({ key }) => key)) }
+    return next
+  }, [selected])
+  const totals = useMemo(
+    () =>
+      new Map(
+        (summary.Services ?? []).map(({ Datacenter, Service, Figures }) => [`${Datacenter}/${Service}`, Figures]),
+      ),
+    [summary],
+  )
+  const [opened, setOpened] = useState<Call>()
+  return (
+    <>
+      <Selection filter={filter} calls={calls} totals={totals} />
+      {selected.length === 0 ? (
+        <NothingFound />
+      ) : (
+        <>
+          <section class="traffic" aria-label="Graph">
+            <p class="soft">
+              {captionOf(graph)} <SkipToTable />
+            </p>
+            <TrafficGraph {...{ graph, datacenters, totals }} focus={filter.focus} onOpen={setOpened} />
+          </section>
+          <section class="traffic">
+            <h2 id="calls" tabIndex={-1}>
+              {countOfTotal(selected.length, calls.length, 'call')}
+            </h2>
+            <CallTable key={view} calls={selected} onOpen={setOpened} />
+          </section>
+        </>
+      )}
+      {opened !== undefined && (
+        <CallDialog
+          key={opened.key}
+          datacenter={datacenter}
+          call={calls.find(({ key }) => key === opened.key) ?? opened}
+          seconds={Math.max(1, (summary.EndMs - summary.StartMs) / 1_000)}
+          onClose={() => setOpened(undefined)}
+        />
+      )}
+    </>
+  )
+}
+
+function captionOf({ nodes, edges, omitted }: Graph): string {
+  const hint = nodes.some(({ isGroup }) => isGroup)
+    ? 'Services are grouped by namespace: select a namespace to see them.'
+    : 'Select a service to see only its calls.'
+  if (omitted === 0) return hint
+  return `${hint} The graph shows ${edges.length} of ${edges.length + omitted} edges: problems first, then the busiest.`
+}
+
+function SkipToTable() {
+  return (
+    <button type="button" class="small" onClick={() => document.getElementById('calls')?.focus()}>
+      Go to the table
+    </button>
+  )
+}
+
+interface SelectionProps {
+  readonly filter: CallFilter
+  readonly calls: readonly Call[]
+  readonly totals: ReadonlyMap<string, TrafficFigures>
+}
+
+/** Names the filters that were set in the graph, since the search bar does not show them. */
+function Selection({ filter: { focus, source, destination }, calls, totals }: SelectionProps) {
+  if (focus + source + destination === '') return null
+  const split = (key: string) => [key.slice(0, key.indexOf('/')), key.slice(key.indexOf('/') + 1)] as const
+  const group = (key: string) => `${split(key)[1] || 'hidden callers'} in ${split(key)[0]}`
+  const [datacenter, service] = split(focus)
+  const label = calls.flatMap(({ from, to }) => [from, to]).find(({ key }) => key === focus)?.label ?? service
+  const total = totals.get(focus)
+  return (
+    <div class="traffic-selection">
+      <p>
+        Calls
+        {service !== '' && (
+          <>
+            {' of '}
+            <a href={pathTo(datacenter, 'services', service)}>
+              <bdi>{label}</bdi> in <bdi>{datacenter}</bdi>
+            </a>
+          </>
+        )}
+        {source !== '' && ` from ${group(source)}`}
+        {destination !== '' && ` to ${group(destination)}`}
+        {total !== undefined && <span class="soft"> · receives {figuresText(total)}</span>}
+      </p>
+      <a href={trafficUrl()}>Show all services</a>
+    </div>
+  )
+}
