@@ -361,6 +361,14 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
     'GET /v1/internal/proxies': ['Lists the connected proxies. `?service=` filters them by service.', 'service:read'],
+    'GET /v1/internal/traffic': [
+      'Returns the observed traffic of services and edges in all datacenters. Takes `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=` and `?group=datacenter`.',
+      'service:read',
+    ],
+    'GET /v1/internal/traffic/series': [
+      'Returns the calls that `?service=` received and made, in steps. Takes `?window=`, `?end=` and `?datacenter=`.',
+      'service:read',
+    ],
     'GET /v1/internal/proxy-snapshot/:id': [
       "Returns a built-in proxy's configuration, including its private key.",
       'service:write',

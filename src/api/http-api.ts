@@ -34,6 +34,7 @@ import { rotationRoutes } from './routes/rotation.ts'
 import { sessionRoutes } from './routes/session.ts'
 import { snapshotRoutes } from './routes/snapshot.ts'
 import { summaryRoutes } from './routes/summaries.ts'
+import { trafficRoutes } from './routes/traffic.ts'
 import { troubleshootRoutes } from './routes/troubleshoot.ts'
 import { DEFAULT_TXN_MAX_BYTES, txnRoutes } from './routes/txn.ts'
 import { uiCatalogRoutes } from './routes/ui-catalog.ts'
@@ -115,6 +116,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
       ...federationMemberRoutes(context),
       ...rotationRoutes(context),
       ...snapshotRoutes(context),
+      ...trafficRoutes(context),
       ...troubleshootRoutes(context, agent),
       ...uiTopologyRoutes(context),
       ...uiCatalogRoutes(context, options.domain ?? DEFAULT_DOMAIN),

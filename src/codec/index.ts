@@ -11,7 +11,13 @@ export { parseHcl } from './hcl/hcl.ts'
 export { goJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
 export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
 export { compressLzw, decompressLzw } from './lzw.ts'
-export { MAX_DEPTH, MSGPACK_REQUEST_LIMITS, MsgpackReader, type OnUndecodableRecord } from './msgpack/msgpack-reader.ts'
+export {
+  MAX_DEPTH,
+  MSGPACK_REQUEST_LIMITS,
+  type MsgpackLimits,
+  MsgpackReader,
+  type OnUndecodableRecord,
+} from './msgpack/msgpack-reader.ts'
 export { type MsgpackValue, writeValue } from './msgpack/msgpack-value.ts'
 export { MsgpackWriter } from './msgpack/msgpack-writer.ts'
 export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
@@ -85,6 +91,7 @@ export * from './shapes/session.ts'
 export * from './shapes/subscription.ts'
 export * from './shapes/topology.ts'
 export * from './shapes/traffic.ts'
+export * from './shapes/traffic-queries.ts'
 export * from './shapes/trust.ts'
 export * from './shapes/trust-join.ts'
 export * from './shapes/trust-members.ts'

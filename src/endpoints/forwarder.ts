@@ -20,7 +20,7 @@ import { netError } from '#net'
 import { remoteErrorCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
-import type { DatacenterField, WireCall } from './operation.ts'
+import type { DatacenterField, RemoteTarget, WireCall } from './operation.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
@@ -125,11 +125,11 @@ export class Forwarder {
   async call<A, R>(
     { name, args: shape, reply }: WireCall<A, R>,
     args: A,
-    to: Pick<ForwardRequest, 'datacenter' | 'timeoutMs' | 'own'>,
+    { replyLimits, ...to }: RemoteTarget & Pick<ForwardRequest, 'own'>,
     signal?: AbortSignal,
   ): Promise<R> {
-    const request = { ...to, method: name, body: encode(shape, args), ...(signal && { signal }) }
-    return decode(reply, await this.#send(request))
+    const request = { ...(signal && { signal }), ...to, method: name, body: encode(shape, args) }
+    return decode(reply, await this.#send(request), replyLimits)
   }
 
   /**

@@ -11,6 +11,7 @@ import type {
   ACLTokenGetRequest,
   ACLTokenResponse,
   Kind,
+  MsgpackLimits,
   PrimaryRoots,
   QueryMeta,
   QueryOptions,
@@ -22,7 +23,7 @@ import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './acl-preconditions.ts'
 import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './permissions.ts'
-import type { Ports, Router } from './ports.ts'
+import type { ForwardRequest, Ports, Router } from './ports.ts'
 import type { QueryArgs, UnfilteredArgs } from './query-key.ts'
 
 /**
@@ -187,7 +188,13 @@ export interface CallContext extends ReadContext {
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
    * router's errors
    */
-  callRemote<A, R>(wire: WireCall<A, R>, args: A, to: { datacenter: string; timeoutMs: number }): Promise<R>
+  callRemote<A, R>(wire: WireCall<A, R>, args: A, to: RemoteTarget): Promise<R>
+}
+
+/** Where and how to make one call to another datacenter. A `signal` replaces that of the client. */
+export interface RemoteTarget extends Pick<ForwardRequest, 'datacenter' | 'timeoutMs' | 'repeatable' | 'signal'> {
+  /** Stricter limits than the default ones on what the reply may decode to. */
+  readonly replyLimits?: MsgpackLimits
 }
 
 /** The method name and schemas needed to call an operation remotely. */

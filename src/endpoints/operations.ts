@@ -21,6 +21,7 @@ import * as followedPrimary from './operator/followed-primary.ts'
 import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as preparedQuery from './queries/prepared-query.ts'
+import * as traffic from './traffic/traffic.ts'
 
 /** Every operation that can be called by its RPC method name. */
 export const allOperations: readonly AnyOperation[] = [
@@ -154,6 +155,10 @@ export const allOperations: readonly AnyOperation[] = [
   status.peers,
   status.raftStats,
   status.dataSet,
+  traffic.summary,
+  traffic.series,
+  traffic.datacenterTraffic,
+  traffic.serverTraffic,
   txn.apply,
   txn.read,
 ]

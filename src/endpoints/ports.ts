@@ -16,6 +16,7 @@ import type {
 } from '#codec'
 import type { KeyOperations } from '#gossip'
 import type { TrafficStore } from '#traffic'
+import type { TrafficQueries } from './traffic/queries.ts'
 
 /** The target datacenter and protocol of a stream. */
 export interface StreamRequest {
@@ -124,6 +125,8 @@ export interface DatacenterServer {
 export interface ServersPort {
   /** Lists the servers, sorted by name. */
   list(): Promise<readonly DatacenterServer[]>
+  /** Lists the servers in the LAN pool. Unlike `list()`, this never waits for the store. */
+  now(): readonly DatacenterServer[]
   /** Returns whether `server` is this server. */
   isOwn(server: DatacenterServer): boolean
   /** Whether this server is the leader. */
@@ -223,6 +226,8 @@ export interface Ports {
   readonly proxies?: () => readonly ConnectedProxy[]
   /** The traffic that this server's proxies have reported. Unset if collection is disabled. */
   readonly traffic?: TrafficStore | undefined
+  /** The queues and recent results of traffic queries. If unset, those queries fail. */
+  readonly trafficQueries?: TrafficQueries
   /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
   leaderAddress(): string
   /** Returns the "ip:port" of every server in the datacenter. */

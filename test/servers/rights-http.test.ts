@@ -398,6 +398,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'GET /v1/internal/federation-status': { needs: [agent('read')], shows: /dc1/ },
   'GET /v1/internal/proxies': { needs: [service('read')], path: '?service=payroll', shows: /Proxies/ },
+  'GET /v1/internal/traffic': { needs: [service('read')], path: '?service=payroll', shows: /Edges/ },
+  'GET /v1/internal/traffic/series': { needs: [service('read')], path: '?service=payroll', shows: /Inbound/ },
   'GET /v1/internal/troubleshoot/call': {
     needs: [server('read'), service('read'), on('service', 'payroll-sidecar-proxy')('read')],
     path: '?source=payroll&destination=hr',

@@ -3,7 +3,7 @@
  */
 
 import type { CADriver } from '#ca'
-import { Endpoints, type Freshness, kvs } from '#endpoints'
+import { Endpoints, type Freshness, kvs, TrafficQueries } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
@@ -61,6 +61,13 @@ export function makeEndpoints(
       freshness,
       proxies: () => proxies.list(),
       traffic: parts.traffic,
+      trafficQueries: new TrafficQueries({
+        ...shared,
+        runsConsul(datacenter) {
+          const remote = federation.router.servers(datacenter)
+          return remote.length > 0 && remote.every(({ isHanse }) => !isHanse)
+        },
+      }),
       callerDatacenters(datacenters, feature) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {

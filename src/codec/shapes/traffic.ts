@@ -126,7 +126,8 @@ export type TrafficCoverage = ReturnType<typeof TrafficCoverage.of>
 /**
  * The response of `GET /v1/internal/traffic`, with the parameters `window` (5s to 1h, default 1m), `end` (a time,
  * default now), `service`, `namespace` and `datacenter`. A filter selects the services that match and the edges of
- * which one end matches.
+ * which one end matches. With `group=datacenter`, there are no services, and the edges have no service names and are
+ * summed for each pair of datacenters.
  */
 export const TrafficSummary = struct('TrafficSummary', {
   StartMs: uint,
@@ -149,5 +150,8 @@ export const TrafficSeries = struct('TrafficSeries', {
   Datacenters: list(TrafficCoverage),
   Inbound: list(TrafficStep),
   Outbound: list(TrafficStep),
+  /** The figures over all steps. */
+  InboundTotal: TrafficFigures,
+  OutboundTotal: TrafficFigures,
 })
 export type TrafficSeries = ReturnType<typeof TrafficSeries.of>

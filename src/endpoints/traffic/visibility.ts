@@ -1,0 +1,81 @@
+/**
+ * Decides which edges a query shows: first by the token's permissions, then by the query's filter.
+ *
+ * An edge is visible if its destination is readable. An unreadable source loses its name, and matches no filter by
+ * name or namespace: otherwise a filter would reveal who the hidden callers are.
+ */
+import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
+import type { EdgeTally, TrafficRequest } from '#codec'
+import { type EdgeEnds, MAX_PEER_NAME_LENGTH, mergeTallies } from '#traffic'
+import type { AclPermissions, SharedPermissions } from '../permissions.ts'
+import { trafficError } from './errors.ts'
+
+export type TrafficFilter = Pick<TrafficRequest, 'Service' | 'Namespace' | 'InDatacenter'>
+
+/** The `Source` of the callers that the token may not read. */
+export const HIDDEN_SOURCE = ''
+
+/** Requires `service:read` on the service that a query names. @throws HanseError PERMISSION_DENIED */
+export function requireFilteredService({ Service }: TrafficFilter, permissions: AclPermissions): void {
+  if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
+}
+
+/** @throws HanseError TRAFFIC_QUERY_INVALID */
+export function checkFilter({ Service, Namespace, InDatacenter }: TrafficFilter): void {
+  if (Math.max(Service.length, InDatacenter.length) > MAX_PEER_NAME_LENGTH) {
+    throw trafficError('TRAFFIC_QUERY_INVALID', { problem: `a name has more than ${MAX_PEER_NAME_LENGTH} characters` })
+  }
+  if (Namespace !== '' && !isNamespaceName(Namespace)) {
+    throw trafficError('TRAFFIC_QUERY_INVALID', { problem: 'the namespace must be the name of one namespace' })
+  }
+}
+
+/** One query's view. It remembers its decision for each name, because thousands of edges share few names. */
+export class Visibility {
+  readonly #permissions: SharedPermissions
+  readonly #filter: TrafficFilter
+  readonly #names = new Map<string, { readonly isReadable: boolean; readonly matches: boolean }>()
+
+  constructor(permissions: SharedPermissions, { Service, Namespace, InDatacenter }: TrafficFilter) {
+    this.#permissions = permissions
+    this.#filter = { Service: foldCase(Service), Namespace: foldCase(Namespace), InDatacenter: foldCase(InDatacenter) }
+  }
+
+  #name(service: string) {
+    let known = this.#names.get(service)
+    if (known === undefined) {
+      const { Service, Namespace } = this.#filter
+      const isReadable = service !== HIDDEN_SOURCE && this.#permissions.allows.serviceRead(service)
+      const name = foldCase(service)
+      const matches =
+        (Service === '' || (isReadable && name === Service)) &&
+        (Namespace === '' || (isReadable && splitQualifiedName(name).namespace === Namespace))
+      known = { isReadable, matches }
+      this.#names.set(service, known)
+    }
+    return known
+  }
+
+  canRead(service: string): boolean {
+    return this.#name(service).isReadable
+  }
+
+  /** Whether one end of an edge matches the filter. */
+  matches(service: string, datacenter: string): boolean {
+    const { InDatacenter } = this.#filter
+    return this.#name(service).matches && (InDatacenter === '' || foldCase(datacenter) === InDatacenter)
+  }
+
+  shows({ Source, SourceDatacenter, Destination, DestinationDatacenter }: EdgeEnds): boolean {
+    if (!this.canRead(Destination)) return false
+    return this.matches(Destination, DestinationDatacenter) || this.matches(Source, SourceDatacenter)
+  }
+
+  /** Returns one tally for each visible edge and step, with the hidden callers of each datacenter summed. */
+  apply(tallies: readonly EdgeTally[]): EdgeTally[] {
+    const shown = tallies.filter((tally) => this.shows(tally))
+    return mergeTallies(
+      shown.map((tally) => (this.canRead(tally.Source) ? tally : { ...tally, Source: HIDDEN_SOURCE })),
+    )
+  }
+}
