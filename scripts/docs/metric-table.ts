@@ -56,6 +56,13 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'data_plane',
     ),
     'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
+    'hanse.traffic.proxies': gauge('Proxies that report their traffic to this server.'),
+    'hanse.traffic.stored_edges': gauge('Pairs of caller and callee of which this server holds traffic.'),
+    'hanse.traffic.stored_bytes': gauge('Size of the traffic history that this server holds in memory.'),
+    'hanse.traffic.dropped_samples': counter(
+      'Samples in traffic reports that this server dropped. `reason` is `invalid` or `limit`.',
+      'reason',
+    ),
     'hanse.traffic.streams_refused': counter(
       "Envoys' report streams that were ended for an invalid token, a malformed report or a limit.",
     ),
