@@ -10,8 +10,9 @@ import { code, differences, page, type Reference, sources, table } from './refer
 /** A string with a metric's name, with the registry method and the labels if they are in the same call. */
 const NAME =
   /(?:\b(count|gauge|sample|samplesOf)\()?['`]((?:consul|hanse)\.(?:[\w.-]|\$\{[^}]+\})+)['`](?:,[^{};']*?, \{([^{}]*)\},?\s*\))?/g
-/** Strings of the same form that name Envoy's stats tags, the CRDs' API group and an Envoy filter. */
-const NOT_METRICS = /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.request_readings$/
+/** Strings of the same form that name Envoy's stats tags, the CRDs' API group and Envoy filters. */
+const NOT_METRICS =
+  /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.(?:request_readings|traffic_reports)$/
 const TYPES: Readonly<Record<string, MetricType>> = {
   count: 'counter',
   gauge: 'gauge',
