@@ -63,6 +63,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Samples in traffic reports that this server dropped. `reason` is `invalid` or `limit`.',
       'reason',
     ),
+    'hanse.traffic.queries_rejected': counter(
+      'Traffic queries that the server rejected because too many were waiting.',
+    ),
     'hanse.traffic.streams_refused': counter(
       "Envoys' report streams that were ended for an invalid token, a malformed report or a limit.",
     ),
