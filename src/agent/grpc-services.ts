@@ -1,6 +1,7 @@
 /**
  * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
+import { allowsWithoutIntention } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { ACCESS_LOG_PATH, DELTA_PATH, loadXdsHandlers, METRICS_PATH } from '#xds'
 import type { ComponentStack } from './component-stack.ts'
@@ -24,14 +25,14 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([METRICS_PATH, ACCESS_LOG_PATH
 export function startGrpcServices(
   options: CoreOptions,
   { clock, logSink, metrics }: CoreDependencies,
-  { grpc, endpoints, state, traffic }: ServerCore,
+  { grpc, endpoints, state, traffic, federation }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
-    const { dataplaneServices, EnvoyCollector, LoginRenewal, ReportStreams, ResourceEncoder, serveDelta } =
-      await loadXdsHandlers()
+    const handlers = await loadXdsHandlers()
+    const { dataplaneServices, LoginRenewal, ResourceEncoder, serveDelta } = handlers
     const encoder = loadedOnce(() => ResourceEncoder.load())
     const telemetry = options.config.proxyTelemetry
     const delta = { telemetry, proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
@@ -41,9 +42,14 @@ export function startGrpcServices(
       [DELTA_PATH, async (call) => serveDelta(delta, await renewal.withValidToken(call))],
     ])
     if (traffic) {
-      const { nodeName } = options.config
+      const { DenialCollector, EnvoyCollector, gatewayReporter, ReportStreams } = handlers
+      const { nodeName, acl } = options.config
       const reports = new ReportStreams({ nodeName, endpoints, state, renewal, clock, metrics })
-      const collector = new EnvoyCollector({ sink: traffic, state, clock })
+      const onGateway = gatewayReporter((report) => endpoints.call(federation.trafficOperation, report), delta.log)
+      const collector = new EnvoyCollector({ sink: traffic, state, clock, onGateway })
+      const defaultAllow = allowsWithoutIntention(acl)
+      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
+      methods.set(ACCESS_LOG_PATH, (call) => reports.serve(call, (message, proxy) => denials.collect(message, proxy)))
       methods.set(METRICS_PATH, (call) => reports.serve(call, (message, proxy) => collector.receive(message, proxy)))
     }
     return methods

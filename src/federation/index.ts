@@ -7,6 +7,7 @@ export { Federation } from './federation.ts'
 // The decision logic, exported for simulations of whole federations.
 export { compareFederationStates } from './gateways/federation-states.ts'
 export { GatewayLocator } from './gateways/gateway-locator.ts'
+export { GATEWAY_TRAFFIC_EVENT } from './gateways/gateway-traffic.ts'
 export { Reachability } from './gateways/reachability.ts'
 export { type PrimaryList, Replicator } from './replication/replication.ts'
 export { exportFederationSecret, gossipKeyInUse } from './secret/export-secret.ts'

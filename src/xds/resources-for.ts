@@ -6,6 +6,7 @@
  */
 import { messageOf } from '#base'
 import type { ProxyConfig, SidecarConfig } from '#mesh'
+import { withDenialLogs } from './denials/denial-logs.ts'
 import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
 import { withFurtherGroups } from './further-groups.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
@@ -58,8 +59,12 @@ const withRequiredOnly = <T extends Pick<SidecarConfig, 'Extensions'>>(config: T
   Extensions: config.Extensions.filter(({ Required }) => Required),
 })
 
-const customized = (proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources =>
-  withIssuerChecks(proxyConfig, withUserSettings(proxyConfig, settings, context), context.envoy)
+function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources {
+  const resources = withUserSettings(proxyConfig, settings, context)
+  // The fallback keeps these logs: removing a listener's own log would drain all of its filter chains.
+  const logged = context.envoy.reports ? withDenialLogs(proxyConfig, resources) : resources
+  return withIssuerChecks(proxyConfig, logged, context.envoy)
+}
 
 function withUserSettings(
   proxyConfig: ProxyConfig,

@@ -6,6 +6,7 @@ import { after, test } from 'node:test'
 import { freePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 const bed = new TestBed()
@@ -27,7 +28,7 @@ async function startGateway(datacenter: Datacenter, port: number): Promise<Envoy
     TaggedAddresses: { lan: address, wan: { Address: 'localhost', Port: port } },
   }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  return startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'gateway' })
+  return startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'gateway', reports: true })
 }
 
 test('servers federate through Envoy gateways, which get their configuration before the federation exists', async () => {
@@ -41,5 +42,11 @@ test('servers federate through Envoy gateways, which get their configuration bef
   await readEachOther([dc1, dc2])
   await dc1.put('greeting', 'hello')
   assert.equal(await dc2.get('greeting', { dc: 'dc1' }), 'hello')
+  await eventually('the status has the traffic of the gateways', async () => {
+    await dc1.reads('dc2')
+    const { Traffic } = await dc1.status()
+    const { Connections = 0, SentPerSecond = 0, ReceivedPerSecond = 0 } = Traffic['dc2'] ?? {}
+    assert.ok(Connections > 0 && SentPerSecond > 0 && ReceivedPerSecond > 0, JSON.stringify(Traffic))
+  })
   for (const { program } of envoys) assert.doesNotMatch(program.output, /deprecated|rejected/i)
 })

@@ -80,6 +80,26 @@ test('reports of Envoys', async (context) => {
     assert.deepEqual(callersOf('revoked'), [])
   })
 
+  await context.test('the token of a mesh gateway in Kubernetes reports only as a mesh gateway', async () => {
+    const Service = { Kind: 'mesh-gateway', Service: 'mesh-gateway', Port: 8443 }
+    await client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1', Address: '127.0.0.1', Service } })
+    const policy = { Name: 'gateway', Rules: 'event "mesh-gateway-traffic" { policy = "write" }' }
+    await client.expect('PUT', '/v1/acl/policy', { body: policy })
+    const body = { Policies: [{ Name: 'gateway' }] }
+    const { SecretID } = await client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body })
+    const recorded = context.mock.method(agent.core.federation.trafficOperation, 'run').mock
+    const dc2 = { upstream_cx_active: 1, upstream_cx_tx_bytes_total: 20, upstream_cx_rx_bytes_total: 300 }
+    const clusters = { 'dc2.internal.mesh.consul': dc2, 'server.dc2.consul': dc2, [clusterOf('web')]: dc2 }
+    const report = metricsReport(clusters, { id: 'mesh-gateway', node: 'n1' })
+    assert.equal((await refusal(web, report)).status, String(GRPC_STATUS.permissionDenied))
+    assert.equal((await refusal(SecretID, callOf('web', 'vault'))).status, String(GRPC_STATUS.permissionDenied))
+    open(SecretID).send(report)
+    await eventually('the leader has the report', () => assert.equal(recorded.callCount(), 1))
+    assert.deepEqual(recorded.calls[0]?.arguments[1].Passed, {
+      dc2: { Connections: 2, BytesSent: 40, BytesReceived: 600 },
+    })
+  })
+
   await context.test('malformed, huge and too frequent reports end the stream', async () => {
     const valid = callOf('web', 'broken')
     assert.match((await refusal(web, Buffer.concat([valid, Buffer.from([0x12, 0x7f])]))).text, /failed to decode/)

@@ -4,7 +4,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HttpClient } from '#client'
+import { AccessLogsConfig } from '#codec'
 import { freePorts } from '#local'
+import { buildBootstrap } from '#xds'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
 import type { Program, Programs } from './programs.ts'
@@ -36,6 +38,8 @@ interface Registered {
   readonly token?: string
   /** Loopback port of a DNS server to use instead of the system resolvers. */
   readonly dnsPort?: number
+  /** Whether Envoy gets the product's bootstrap, which reports traffic. */
+  readonly reports?: boolean
 }
 
 /** Builds the Envoy bootstrap: the node identity and the xDS server. */
@@ -75,6 +79,24 @@ function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: numbe
   }
 }
 
+/** The bootstrap of `hanse connect envoy`, with faster reports and a runtime that the admin API can change. */
+function reportingBootstrap({ id, node, token = '' }: Registered, datacenter: string, xds: number, admin: number) {
+  const built = buildBootstrap({
+    ...{ proxyId: id, service: id, datacenter, ...(node === undefined ? {} : { node }) },
+    server: { at: { host: '127.0.0.1', port: xds }, token },
+    admin: { host: '127.0.0.1', port: admin },
+    config: { envoy_stats_flush_interval: '0.5s' },
+    ...{
+      prometheus: { path: '/metrics' },
+      omitDeprecatedTags: true,
+      accessLogs: AccessLogsConfig.of(),
+      environment: {},
+    },
+  })
+  const layers = [...(built.layered_runtime?.layers ?? []), { name: 'admin', admin_layer: {} }]
+  return { ...built, layered_runtime: { layers } }
+}
+
 const RESOLVER = 'envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig'
 
 const resolver = (address: object) => ({
@@ -107,7 +129,9 @@ export async function startEnvoy(
   const directory = join(folder, `envoy-${datacenter.name}-${id}`)
   mkdirSync(directory, { recursive: true })
   const config = join(directory, 'bootstrap.json')
-  writeFileSync(config, JSON.stringify(bootstrap(proxy, datacenter.ports.grpc ?? 0, port)), { mode: 0o600 })
+  const xds = datacenter.ports.grpc ?? 0
+  const content = proxy.reports ? reportingBootstrap(proxy, datacenter.name, xds, port) : bootstrap(proxy, xds, port)
+  writeFileSync(config, JSON.stringify(content), { mode: 0o600 })
   const args = ['-c', config, '--concurrency', '1', '--use-dynamic-base-id', '--log-level', 'warning']
   const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], {
     env: CREDENTIALS,

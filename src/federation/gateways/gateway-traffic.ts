@@ -19,7 +19,7 @@ export const REPORT_TTL_MS = 15_000
 const MAX_GATEWAYS = 1_024
 
 /** A token with `event:write` on this event name may report traffic. */
-const TRAFFIC_EVENT = 'mesh-gateway-traffic'
+export const GATEWAY_TRAFFIC_EVENT = 'mesh-gateway-traffic'
 
 const NO_TRAFFIC = { Connections: 0, BytesSent: 0, BytesReceived: 0 }
 
@@ -133,7 +133,7 @@ export function trafficOperation(traffic: GatewayTraffic): TrafficOperation {
     scope: 'here',
     onLeader: true,
     authorize: ({ Service }, rights) => {
-      if (rights.allows.eventWrite(TRAFFIC_EVENT)) return
+      if (rights.allows.eventWrite(GATEWAY_TRAFFIC_EVENT)) return
       const services = [NodeService.of({ Kind: 'mesh-gateway', ID: Service, Service })]
       authorizeRegistration(rights, {
         services,

@@ -8,7 +8,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
+import { DENIAL_LOG_EXTENSIONS, REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
@@ -20,7 +20,7 @@ export interface EnvoyNode {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
-  /** Set if Envoy's bootstrap reports traffic. */
+  /** Set if Envoy's bootstrap reports traffic, and Envoy was built with the extensions that log denials. */
   readonly reports?: true
 }
 
@@ -140,7 +140,7 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
     3: (reader) => {
       const metadata = reader.bytes()
       nodeName = structText(metadata, 'node_name')
-      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true'
+      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true' && hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
     },
     8: (reader) =>
       readFields(reader.bytes(), {
@@ -157,6 +157,10 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
   })
   return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls, ...(reports ? { reports } : {}) }
 }
+
+/** Searching a Node for the names is much faster than decoding its hundreds of extensions. */
+const hasExtensions = (node: Uint8Array, names: readonly string[]): boolean =>
+  names.every((name) => Buffer.from(node.buffer, node.byteOffset, node.length).includes(name))
 
 /**
  * Reads one string field of a google.protobuf.Struct; empty if absent. Everything else is skipped, however large or

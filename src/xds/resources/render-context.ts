@@ -10,7 +10,7 @@ export interface EnvoyBuild {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`. */
   readonly tls: string
-  /** Whether Envoy's bootstrap reports traffic, so that its cluster for the servers authenticates access logs. */
+  /** Whether Envoy can log denials: it has the extensions, and its cluster for the servers authenticates access logs. */
   readonly reports?: boolean
 }
 

@@ -12,6 +12,11 @@ export const XDS_SERVER_CLUSTER = 'local_agent'
 /** The key in Envoy's node metadata that is "true" if the bootstrap reports traffic. */
 export const REPORTS_METADATA_KEY = 'hanse_reports'
 
+/** The Envoy extension that filters access logs with an expression. */
+export const CEL_FILTER = 'envoy.access_loggers.extension_filters.cel'
+/** An Envoy that was built without one of these would reject every listener that logs denials. */
+export const DENIAL_LOG_EXTENSIONS = [CEL_FILTER, 'envoy.access_loggers.http_grpc', 'envoy.access_loggers.tcp_grpc']
+
 /** The most bytes in one message. That is enough for about 800 upstreams that were all called in one interval. */
 export const MAX_REPORT_BYTES = 1024 * 1024
 

@@ -6,6 +6,7 @@ import { aclError } from '#acl'
 import { type Clock, HanseError, type Metrics, messageOf, networkOf } from '#base'
 import type { NodeService } from '#codec'
 import { type AclPermissions, type Endpoints, requireServiceWrite } from '#endpoints'
+import { GATEWAY_TRAFFIC_EVENT } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { State } from '#state'
 import { type BudgetLimits, MemoryBudget } from '../delta/memory-budget.ts'
@@ -23,8 +24,9 @@ const RATE = { bytesPerMs: 512, burstBytes: 4 * MAX_REPORT_BYTES, floorBytes: 8_
 export interface ReportingProxy {
   readonly node: string
   readonly service: NodeService
-  /** They include `service:write` on the proxy's service. */
+  /** They include `service:write` on the proxy's service, except for a mesh gateway. */
   readonly rights: AclPermissions
+  readonly token: string
 }
 
 /** The dependencies of `ReportStreams`. */
@@ -70,7 +72,7 @@ export class ReportStreams {
 
   async #receive(call: GrpcCall, handle: ReportHandler): Promise<void> {
     const rights = await this.#rightsOf(call)
-    rights.need(rights.allows.serviceWriteAny(), 'service:write', 'any service')
+    rights.need(rights.allows.serviceWriteAny() || reportsAsGateway(rights), 'service:write', 'any service')
     const ended = Promise.withResolvers<never>()
     const account = this.#budget.open(
       rights.authenticated ? rights.accessor : networkOf(call.remote.address),
@@ -123,9 +125,10 @@ export class ReportStreams {
     const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
     // As with xDS, an Envoy may start before it is registered.
     if (service === undefined) return true
-    requireServiceWrite(rights, serviceOfProxy(service))
+    if (service.Kind !== 'mesh-gateway' || !reportsAsGateway(rights))
+      requireServiceWrite(rights, serviceOfProxy(service))
     if (service.Kind === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the node ID does not name a proxy')
-    decoded(() => stream.handle(message, { node, service, rights }))
+    decoded(() => stream.handle(message, { node, service, rights, token: stream.call.metadata(TOKEN_METADATA_KEY) }))
     return true
   }
 
@@ -153,6 +156,9 @@ interface Stream {
   allowance: number
   lastMs: number
 }
+
+/** A mesh gateway in Kubernetes may write no service, because the controller registers it. */
+const reportsAsGateway = ({ allows }: AclPermissions): boolean => allows.eventWrite(GATEWAY_TRAFFIC_EVENT)
 
 const exhausted = (text: string) => new GrpcError(GRPC_STATUS.resourceExhausted, text)
 

@@ -1,0 +1,118 @@
+/**
+ * Counts the denied calls in the access logs that Envoys send to this server (denial-logs.ts).
+ *
+ * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
+ */
+import { type Clock, foldCase, type Metrics } from '#base'
+import { trustDomainOf } from '#ca'
+import { TrafficSample } from '#codec'
+import { DeniedAddresses, entrySource, gatewayLinks } from '#endpoints'
+import { checkIntention } from '#mesh'
+import { authorizedProxy, readIssuerPolicy, withListedProxies } from '#proxy-watch'
+import type { ReadTx, State } from '#state'
+import type { TrafficSink } from '#traffic'
+import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
+import { deniedCall, type InboundFacts } from './inbound-denials.ts'
+import { type LogEntry, readLogMessage } from './log-entries.ts'
+
+/**
+ * How many bytes of logs the server decodes per second; an entry has about 700. Above `total`, each service still gets
+ * `floor`. The server drops the rest instead of reading slowly, because Envoy would buffer it.
+ */
+export const LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 << 20, floor: 64 << 10 }
+
+/** The dependencies of a `DenialCollector`. */
+export interface DenialDependencies {
+  readonly state: State
+  readonly sink: Pick<TrafficSink, 'reportDenials'>
+  /** Whether a call that no intention covers is allowed. */
+  readonly defaultAllow: boolean
+  readonly clock: Clock
+  readonly metrics: Pick<Metrics, 'count'>
+}
+
+/** The services for which a proxy enforces intentions. */
+function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
+  const { service, rights } = proxy
+  if (service.Kind === 'terminating-gateway') {
+    const links = gatewayLinks(tx, service.Service).filter(({ GatewayKind }) => GatewayKind === service.Kind)
+    return links.map(({ Service }) => Service.Name).filter((name) => rights.allows.serviceWrite(name))
+  }
+  const node = tx.nodes.get(proxy.node)
+  if (service.Kind !== 'connect-proxy' || !node) return []
+  const { additional } = authorizedProxy(withListedProxies(tx, { node, service }), rights)
+  return [service, ...additional].map(({ Proxy: own }) => own.DestinationServiceName)
+}
+
+/** Turns the messages of access log streams into samples. */
+export class DenialCollector {
+  readonly #dependencies: DenialDependencies
+  readonly #addresses: DeniedAddresses
+  /** The bytes that have been decoded in the current second. */
+  #spent = { second: 0, total: 0, byService: new Map<string, number>() }
+
+  constructor(dependencies: DenialDependencies) {
+    this.#dependencies = dependencies
+    this.#addresses = new DeniedAddresses(dependencies.state, dependencies.defaultAllow)
+  }
+
+  /** Counts the denials in one message. @throws Error if the message is malformed */
+  collect(message: Uint8Array, proxy: ReportingProxy): void {
+    const { state, sink, metrics } = this.#dependencies
+    if (!this.#admits(serviceOfProxy(proxy.service), message.length)) {
+      metrics.count('hanse.traffic.denial_logs_dropped')
+      return
+    }
+    // A client that keeps retrying fills a message with equal entries, which are evaluated once.
+    const alike = Map.groupBy(readLogMessage(message), (entry) => JSON.stringify(entry))
+    const counted = state.read((tx) => {
+      const facts = this.#factsOf(tx, proxy)
+      return [...alike.values()].flatMap((same) => this.#sampleOf(same[0]!, same.length, proxy, facts) ?? [])
+    }).value
+    for (const [service, own] of Map.groupBy(counted, ({ service }) => service)) {
+      sink.reportDenials(
+        service,
+        own.map(({ sample }) => sample),
+      )
+    }
+  }
+
+  #admits(service: string, bytes: number): boolean {
+    const second = Math.floor(this.#dependencies.clock.nowMs() / 1_000)
+    if (second !== this.#spent.second) this.#spent = { second, total: 0, byService: new Map() }
+    const { perService, total, floor } = LOG_BYTES_PER_SECOND
+    const own = this.#spent.byService.get(service) ?? 0
+    if (own >= (this.#spent.total < total ? perService : floor)) return false
+    this.#spent.byService.set(service, own + bytes)
+    this.#spent.total += bytes
+    return true
+  }
+
+  #factsOf(tx: ReadTx, proxy: ReportingProxy): InboundFacts {
+    const { state, defaultAllow } = this.#dependencies
+    const services = new Map(servicesOf(tx, proxy).map((name) => [foldCase(name), name]))
+    return {
+      trustDomain: trustDomainOf(tx.caRoots()?.ClusterID ?? ''),
+      issuers: readIssuerPolicy(state, tx, state.datacenter),
+      ownService: (name) => services.get(foldCase(name)),
+      allowsConnection: ({ service: destination, caller: source, callerDatacenter: datacenter }) =>
+        checkIntention(entrySource(tx), { source, datacenter, destination, defaultAllow }).allowed,
+    }
+  }
+
+  #sampleOf(entry: LogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundFacts) {
+    const call = deniedCall(entry, facts)
+    if (call) {
+      const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }
+      const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
+      return { service: call.service, sample: TrafficSample.of({ ...peer, ...counts }) }
+    }
+    // Only the outbound listener logs connections without TLS.
+    const isOutbound = !entry.isHttp && entry.localUri === '' && entry.tlsFailure === ''
+    if (!isOutbound || proxy.Kind !== 'connect-proxy') return undefined
+    const service = proxy.Proxy.DestinationServiceName
+    const owner = this.#addresses.deniedOwner(service, entry.destination)
+    const sample = owner && TrafficSample.of({ Peer: owner.service, PeerDatacenter: owner.datacenter, Denied })
+    return sample && { service, sample }
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * The gRPC access logs with which Envoy tells its server about denied calls. Envoy's statistics count denials too, but
+ * do not name the caller. Filters keep allowed calls out of the logs.
+ *
+ * | denial | what Envoy does | log |
+ * |---|---|---|
+ * | HTTP | The RBAC filter responds with 403 | of the connection manager |
+ * | TCP | The TLS handshake fails (caller-sans.ts), or the RBAC filter closes the connection | of the inbound listener |
+ * | in a transparent proxy | The address has no upstream, so the connection is passed through or closed | of the outbound listener |
+ *
+ * The logs depend on no intention and contain no token, so they never cause a listener update.
+ */
+import type { ProxyConfig } from '#mesh'
+import { type Message, typed } from '../messages.ts'
+import { isMeshTls } from '../resources/issuer-secrets.ts'
+import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
+import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
+import { ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
+import { enforcesIntentions } from '../revocation/tcp-close.ts'
+import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
+
+type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
+type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
+
+/** How the details of a request or connection begin if an RBAC filter denied it. */
+export const RBAC_DENIAL = 'rbac_access_denied'
+/** Part of the failure reason of a handshake in which Envoy rejected the client's certificate. */
+export const HANDSHAKE_DENIAL = 'CERTIFICATE_VERIFY_FAILED'
+/** The size of a TLS alert, which is all that a sidecar sends to a client that speaks plaintext. */
+const TLS_ALERT_BYTES = 7
+
+const common_config = {
+  log_name: 'denials',
+  transport_api_version: 'V3',
+  grpc_service: { envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER } },
+} as const
+
+const connectionLog = (filter: LogFilter): AccessLog => ({
+  name: 'hanse_denials',
+  filter,
+  typed_config: typed('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', { common_config }),
+})
+
+const cel = (expression: string): LogFilter => ({
+  extension_filter: {
+    name: CEL_FILTER,
+    typed_config: typed('envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter', { expression }),
+  },
+})
+
+/** This filter runs for every request, so it is a lookup in the metadata instead of an expression. */
+const DENIED_REQUESTS: AccessLog = {
+  name: 'hanse_denials',
+  filter: {
+    metadata_filter: {
+      matcher: {
+        filter: 'envoy.filters.http.rbac',
+        path: [{ key: 'enforced_engine_result' }],
+        value: { string_match: { exact: 'denied' } },
+      },
+      match_if_key_not_found: false,
+    },
+  },
+  typed_config: typed('envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig', { common_config }),
+}
+
+/** An absent attribute is an error in CEL. `||` ignores it if the other side is true, and Envoy logs nothing for it. */
+const DENIED_CONNECTIONS = connectionLog(
+  cel(
+    `connection.transport_failure_reason.contains('${HANDSHAKE_DENIAL}') || ` +
+      `connection.termination_details.startsWith('${RBAC_DENIAL}')`,
+  ),
+)
+/** Connections without a filter chain, if the proxy allows only mesh destinations. */
+const UNMATCHED_CONNECTIONS = connectionLog({ response_flag_filter: { flags: ['NR'] } })
+/** Nothing answers at a virtual IP, and the sidecar behind a ClusterIP rejects plaintext. */
+const UNANSWERED_CONNECTIONS = connectionLog(cel(`response.size <= ${TLS_ALERT_BYTES}`))
+
+const logging = <T extends object>(config: T, log: AccessLog): T => ({
+  ...config,
+  access_log: [...('access_log' in config && Array.isArray(config.access_log) ? config.access_log : []), log],
+})
+
+const withLog = (chain: FilterChain, log: AccessLog, isLogged: (filter: Filter) => boolean): FilterChain => ({
+  ...chain,
+  filters: (chain.filters ?? []).map((filter) =>
+    filter.typed_config && isLogged(filter) ? { ...filter, typed_config: logging(filter.typed_config, log) } : filter,
+  ),
+})
+
+const isManager = (filter: Filter) => connectionManagerOf(filter) !== undefined
+const passesThrough = ({ typed_config }: Filter) => typed_config?.['cluster'] === PASSTHROUGH_CLUSTER
+
+function withLogs(listener: Listener): Listener {
+  const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener
+  if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
+    // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
+    return withChains(logging(listener, DENIED_CONNECTIONS), (chain) =>
+      isMeshTls(chain.transport_socket) ? withLog(chain, DENIED_REQUESTS, isManager) : chain,
+    )
+  }
+  const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DESTINATION.name)
+  if (listener.traffic_direction !== 'OUTBOUND' || !isRedirected) return listener
+  return {
+    ...logging(listener, UNMATCHED_CONNECTIONS),
+    ...(others && { default_filter_chain: withLog(others, UNANSWERED_CONNECTIONS, passesThrough) }),
+  }
+}
+
+/** Adds the logs to the finished resources of an Envoy that reports, so that they also cover escape hatches. */
+export const withDenialLogs = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
+  enforcesIntentions(config) ? { ...resources, listeners: resources.listeners.map(withLogs) } : resources

@@ -1,0 +1,56 @@
+/**
+ * Decides whether an entry in the access log of an inbound listener is a call that an intention denied. Envoy also
+ * rejects certificates for other reasons, and no intention would allow those callers.
+ */
+import { foldCase } from '#base'
+import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
+import { HANDSHAKE_DENIAL, RBAC_DENIAL } from './denial-logs.ts'
+import type { LogEntry } from './log-entries.ts'
+
+/** A call to one of the proxy's own services. */
+export interface InboundCall {
+  readonly service: string
+  readonly caller: string
+  readonly callerDatacenter: string
+}
+
+/** What the server knows about the reporting proxy and the mesh. */
+export interface InboundFacts {
+  readonly trustDomain: string
+  readonly issuers: ProxyIssuerPolicy | null
+  /** Returns the catalog's spelling of a service; undefined if the proxy does not serve it. */
+  readonly ownService: (name: string) => string | undefined
+  readonly allowsConnection: (call: InboundCall) => boolean
+}
+
+/** The failure reasons with which newer Envoys tell a denied name from a certificate that no trusted CA has signed. */
+const DENIED_NAME = /SAN.matcher/
+const UNTRUSTED_CHAIN = /X509_verify_cert/
+
+const withoutGeneration = (subject: string) => subject.replace(/\.\d+$/, '')
+
+/** Whether the issuer policy rejects a certificate, whatever the intentions say. */
+function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter: string): boolean {
+  if (policy.RevokedDatacenters.includes(datacenter) || policy.RevokedSubjects.includes(issuer)) return true
+  const own = policy.Issuers.filter(({ Datacenter }) => Datacenter === datacenter)
+  return policy.Enforced && !own.some(({ Subject }) => withoutGeneration(Subject) === withoutGeneration(issuer))
+}
+
+/** Returns the call that an entry describes, if an intention denied it. */
+export function deniedCall(entry: LogEntry, facts: InboundFacts): InboundCall | undefined {
+  const { trustDomain, issuers } = facts
+  const [callee, caller] = [parseServiceSpiffeId(entry.localUri), parseServiceSpiffeId(entry.peerUri)]
+  if (!callee || !caller || foldCase(caller.trustDomain) !== foldCase(trustDomain)) return undefined
+  const service = facts.ownService(callee.service)
+  const callerDatacenter = caller.datacenter.toLowerCase()
+  if (service === undefined) return undefined
+  if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, callerDatacenter)) return undefined
+  const call = { service, caller: caller.service, callerDatacenter }
+  if (entry.details.startsWith(RBAC_DENIAL)) return call
+  if (!entry.tlsFailure.includes(HANDSHAKE_DENIAL)) return undefined
+  if (DENIED_NAME.test(entry.tlsFailure)) return call
+  // With enforced issuers, an L4 port does not trust a datacenter whose services are all denied (issuer-secrets.ts).
+  if (UNTRUSTED_CHAIN.test(entry.tlsFailure) && !issuers?.Enforced) return undefined
+  // Envoy 1.36 does not say why it rejected the certificate, so the intentions must confirm the denial.
+  return facts.allowsConnection(call) ? undefined : call
+}

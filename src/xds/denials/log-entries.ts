@@ -1,0 +1,84 @@
+/**
+ * Decodes the messages of Envoy's gRPC access log. Only the fields that identify a denial are read; paths, headers and
+ * metadata are skipped.
+ *
+ * Source: Envoy's als.proto (StreamAccessLogsMessage) and data/accesslog/v3/accesslog.proto.
+ */
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
+
+/** Maximum entries in one message. Envoy sends a message once it has buffered 16 kB, which is about 100 entries. */
+export const MAX_LOG_ENTRIES = 1_000
+/** Longer texts are truncated. No valid SPIFFE ID, subject or address is as long. */
+const MAX_TEXT_BYTES = 1_024
+
+/** One request or connection that may have been denied. Absent texts are empty. */
+export interface LogEntry {
+  readonly isHttp: boolean
+  /** The first URI SAN of the certificate that the proxy presented. */
+  readonly localUri: string
+  /** The first URI SAN of the client's certificate. After a failed handshake, Envoy has not verified it. */
+  readonly peerUri: string
+  readonly peerIssuer: string
+  /** The response code details of a request, or the termination details of a connection. */
+  readonly details: string
+  /** Why the TLS handshake failed. */
+  readonly tlsFailure: string
+  /** The IP address that the client dialed. */
+  readonly destination: string
+}
+
+/** Calls `visit` for each length-delimited field of a message. */
+function eachField(message: Uint8Array | undefined, visit: (number: number, bytes: Uint8Array) => void): void {
+  if (!message) return
+  const reader = new BinaryReader(message)
+  while (reader.pos < reader.len) {
+    const [number, type] = reader.tag()
+    if (type === WireType.LengthDelimited) visit(number, reader.bytes())
+    else if (type === WireType.StartGroup) throw new Error(`field ${number} is a group`)
+    else reader.skip(type, number)
+  }
+}
+
+/** Returns the first value of each length-delimited field, by field number. No field above 31 is needed. */
+function fieldsOf(message: Uint8Array | undefined): readonly (Uint8Array | undefined)[] {
+  const fields: (Uint8Array | undefined)[] = []
+  eachField(message, (number, bytes) => {
+    if (number < 32) fields[number] ??= bytes
+  })
+  return fields
+}
+
+const text = (bytes: Uint8Array | undefined): string =>
+  bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, MAX_TEXT_BYTES) : ''
+
+function readEntry(bytes: Uint8Array, isHttp: boolean): LogEntry {
+  const { 1: commonProperties, 4: response } = fieldsOf(bytes)
+  const { 3: localAddress, 4: tls, 25: termination, 28: tlsFailure } = fieldsOf(commonProperties)
+  const { 4: localCertificate, 5: peerCertificate } = fieldsOf(tls)
+  const { 1: peerSan, 3: peerIssuer } = fieldsOf(peerCertificate)
+  return {
+    isHttp,
+    localUri: text(fieldsOf(fieldsOf(localCertificate)[1])[1]),
+    peerUri: text(fieldsOf(peerSan)[1]),
+    peerIssuer: text(peerIssuer),
+    details: text(isHttp ? fieldsOf(response)[6] : termination),
+    tlsFailure: text(tlsFailure),
+    destination: text(fieldsOf(fieldsOf(localAddress)[1])[2]),
+  }
+}
+
+/**
+ * Decodes the entries of a StreamAccessLogsMessage.
+ *
+ * @throws Error if the bytes are malformed, or hold too many entries
+ */
+export function readLogMessage(bytes: Uint8Array): readonly LogEntry[] {
+  const { 2: http, 3: tcp } = fieldsOf(bytes)
+  const entries: LogEntry[] = []
+  eachField(http ?? tcp, (number, entry) => {
+    if (number !== 1) return
+    if (entries.length === MAX_LOG_ENTRIES) throw new Error(`the message has more than ${MAX_LOG_ENTRIES} entries`)
+    entries.push(readEntry(entry, http !== undefined))
+  })
+  return entries
+}

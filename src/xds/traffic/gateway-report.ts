@@ -1,0 +1,53 @@
+/**
+ * Converts the statistics of an Envoy mesh gateway into the report that a built-in gateway sends: connections and bytes
+ * by remote datacenter.
+ */
+import { formatHostPort, type Logger, messageOf } from '#base'
+import { GatewayTrafficRequest } from '#codec'
+import type { ClusterStats } from './metrics-report.ts'
+import type { ReportingProxy } from './report-streams.ts'
+
+/** The clusters for the services and for the servers of a datacenter (resources/mesh-gateway.ts). */
+const DATACENTER_CLUSTER = /^(?:([^.]+)\.internal\.[^.]+|server\.([^.]+))\.consul$/
+
+type Passed = { Connections: number; BytesSent: number; BytesReceived: number }
+
+/** Returns the report for one interval. The leader ignores the gateway's own datacenter, and unknown ones. */
+function gatewayReport(
+  { node, service, token }: ReportingProxy,
+  clusters: ReadonlyMap<string, ClusterStats>,
+): GatewayTrafficRequest {
+  const passed = new Map<string, Passed>()
+  for (const [cluster, { openConnections, bytesSent, bytesReceived }] of clusters) {
+    const [, ofServices, datacenter = ofServices] = DATACENTER_CLUSTER.exec(cluster) ?? []
+    if (datacenter === undefined) continue
+    const sum = passed.get(datacenter) ?? { Connections: 0, BytesSent: 0, BytesReceived: 0 }
+    sum.Connections += Math.round(openConnections)
+    sum.BytesSent += Math.round(bytesSent)
+    sum.BytesReceived += Math.round(bytesReceived)
+    passed.set(datacenter, sum)
+  }
+  return GatewayTrafficRequest.of({
+    Service: service.Service,
+    Address: formatHostPort(service.Address || node, service.Port),
+    Passed: Object.fromEntries(passed),
+    IsDelta: true,
+    Token: token,
+  })
+}
+
+/**
+ * Returns a function that passes a gateway's statistics on to the leader. Each gateway has at most one report under way,
+ * so that reports do not pile up while there is no leader.
+ */
+export function gatewayReporter(send: (report: GatewayTrafficRequest) => Promise<unknown>, log: Logger) {
+  const pending = new Set<string>()
+  return (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>): void => {
+    const gateway = `${proxy.node}/${proxy.service.ID}`
+    if (pending.has(gateway)) return
+    pending.add(gateway)
+    void send(gatewayReport(proxy, clusters))
+      .catch((error) => log.debug("failed to record a mesh gateway's traffic", { gateway, error: messageOf(error) }))
+      .finally(() => pending.delete(gateway))
+  }
+}
