@@ -148,6 +148,7 @@ function noAgent(): AgentPort {
     host: absent,
     metrics: new Metrics(),
     prometheusRetentionMs: 0,
+    trafficMetrics: () => '',
     members: absent,
     join: refuse,
     leave: refuse,
