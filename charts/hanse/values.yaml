@@ -44,7 +44,7 @@ global:
   metrics:
     # Expose sidecar metrics to Prometheus. connectInject.metrics.defaultEnabled overrides this value.
     enabled: false
-    # Also expose server metrics. With ACLs, Prometheus needs a token with agent:read.
+    # Also expose server metrics and the traffic between services. With ACLs, Prometheus needs a token with agent:read and service:read.
     enableAgentMetrics: false
     # Sets telemetry.prometheus_retention_time on the servers. Any positive duration enables the Prometheus format.
     agentMetricsRetentionTime: 1m
