@@ -66,6 +66,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.traffic.queries_rejected': counter(
       'Traffic queries that the server rejected because too many were waiting.',
     ),
+    'hanse.traffic.denial_logs_dropped': counter(
+      "Messages of Envoys' logs of denied calls that the server did not read, because too many arrived.",
+    ),
     'hanse.traffic.streams_refused': counter(
       "Envoys' report streams that were ended for an invalid token, a malformed report or a limit.",
     ),
