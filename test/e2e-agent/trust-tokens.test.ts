@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import type { TrafficSummary } from '#codec'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -115,6 +116,19 @@ test('an invited member is administered without showing it a global token', asyn
   assert.ok(!(await request(dc3, LOCAL, 'GET', '/v1/snapshot?dc=dc1')).text.includes(MANAGEMENT))
   const snapshot = await request(dc3, shared.SecretID, 'GET', '/v1/snapshot?dc=dc1')
   assert.deepEqual([snapshot.status, /joined by invitation/.test(snapshot.text)], [403, true])
+})
+
+test('every member answers a traffic query for all members, unless the token is local', async () => {
+  const statuses = async (at: Datacenter, token: string) => {
+    const { Datacenters } = await json<TrafficSummary>(at, token, 'GET', '/v1/internal/traffic')
+    return Datacenters?.map(({ Status, Detail }) => (Status === 'unreachable' ? Detail : Status))
+  }
+  for (const at of [dc1, dc2, dc3]) {
+    await eventually(`${at.name} reaches all`, async () =>
+      assert.deepEqual(await statuses(at, MANAGEMENT), ['ok', 'ok', 'ok']),
+    )
+  }
+  assert.deepEqual(await statuses(dc3, LOCAL), ['forbidden', 'forbidden', 'ok'])
 })
 
 test('rotate replication gives each member its own secret, and revokes the shared token', async () => {

@@ -11,7 +11,7 @@ import { type Engine, openMemory } from '#store'
 import { type AclPort, NO_ACLS } from '../acl-port.ts'
 import { Endpoints } from '../endpoints.ts'
 import type { EndpointsOptions } from '../endpoints-options.ts'
-import type { EventPort, FederatedServer, ForwardRequest, Router, StreamRequest } from '../ports.ts'
+import type { EventPort, FederatedServer, ForwardRequest, Ports, Router, StreamRequest } from '../ports.ts'
 import { serveSnapshot } from '../snapshot/snapshot-stream.ts'
 
 export const KEY = 'I8pGpYyHEpzLyYLkqHXoM97qQ4ySsT3LIGJkg/8eHxM='
@@ -67,6 +67,8 @@ export interface FederationOptions {
   readonly limits?: EndpointsOptions['limits']
   readonly operations?: EndpointsOptions['operations']
   readonly minSessionTtlMs?: number
+  /** Returns further ports of a datacenter. */
+  readonly ports?: (datacenter: string) => Partial<Ports>
   /** Seed for generated IDs. Federations with different seeds generate different IDs. */
   readonly seed?: number
   /** ACL settings. When ACLs are enabled, the default is to deny. */
@@ -156,6 +158,7 @@ export async function federation(names: readonly string[], options: FederationOp
         }),
         leaderAddress: () => '127.0.0.1:8300',
         peers: () => ['127.0.0.1:8300'],
+        ...options.ports?.(name),
       },
       clock,
       random: seededRandom(options.seed ?? 1),

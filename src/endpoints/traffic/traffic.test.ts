@@ -1,0 +1,287 @@
+/**
+ * Traffic queries across datacenters: merging, filters, permissions, coverage, and datacenters that fail or lie.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { ManualClock, Metrics } from '#base'
+import {
+  ACLPolicy,
+  ACLToken,
+  ConnectProxyConfig,
+  DatacenterTrafficPart,
+  EdgeTally,
+  encode,
+  FederationState,
+  Node,
+  NodeService,
+  TrafficPartRequest,
+  TrafficRequest,
+  TrafficSample,
+  type TrafficSummary,
+} from '#codec'
+import { proxyKey, TrafficStore } from '#traffic'
+import { callOperation } from '../operation.ts'
+import { type FederationOptions, federation } from '../testing/fixture.ts'
+import { DATACENTER_TIMEOUT_MS } from './gather.ts'
+import { TrafficQueries } from './queries.ts'
+import { datacenterTraffic, series, summary } from './traffic.ts'
+
+const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
+const ACLS = { acl: { enabled: true, defaultPolicy: 'deny' } } as const
+const READS_ALL = 'service_prefix "" { policy = "read" }'
+
+/** Creates datacenters with a store each, except `off`. Gossip says that `consul` runs Consul. */
+async function world(context: TestContext, names: readonly string[], options: FederationOptions = {}) {
+  const clock = new ManualClock()
+  const stores = new Map<string, TrafficStore>()
+  const ports = (datacenter: string) => {
+    if (datacenter !== 'off') stores.set(datacenter, new TrafficStore({ datacenter, wallMs: () => clock.wallMs() }))
+    const runsConsul = (name: string) => name === 'consul'
+    return {
+      traffic: stores.get(datacenter),
+      trafficQueries: new TrafficQueries({ clock, metrics: new Metrics(), runsConsul }),
+    }
+  }
+  const all = await federation(names, { ...options, clock, ports })
+  context.after(() => all.close())
+  const request = (query: Partial<TrafficRequest>) => TrafficRequest.of({ WindowMs: 10_000, ...query })
+  return {
+    all,
+    clock,
+    report(datacenter: string, service: string, samples: readonly Partial<TrafficSample>[], id = service) {
+      const complete = samples.map((each) => TrafficSample.of(each))
+      stores.get(datacenter)?.report({ service, proxy: proxyKey('n1', id) }, complete)
+    },
+    summary: (query: Partial<TrafficRequest> = {}, at = 'dc1') => all.of(at).endpoints.call(summary, request(query)),
+    series: (query: Partial<TrafficRequest>) => all.of('dc1').endpoints.call(series, request(query)),
+    grant: (datacenter: string, Rules: string, Local = false) =>
+      all.of(datacenter).state.write((tx) => {
+        tx.putAclPolicy(ACLPolicy.of({ ID: TOKEN, Name: 'p', Rules }))
+        tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Local, Policies: [{ ID: TOKEN, Name: 'p' }] }))
+      }),
+  }
+}
+
+type World = Awaited<ReturnType<typeof world>>
+
+/** In dc1, shop_web and hr_portal call shop_api of dc2, which denies hr_portal, and calls db. */
+function reportShop({ report, clock }: World): void {
+  const api = { Peer: 'shop_api', PeerDatacenter: 'dc2' }
+  report('dc1', 'shop_web', [{ ...api, Requests: 100, Errors: 10, Latency: [{ Ms: 20, Count: 100 }] }])
+  report('dc1', 'hr_portal', [{ ...api, Requests: 20 }])
+  report('dc2', 'shop_api', [
+    { Peer: 'hr_portal', PeerDatacenter: 'dc1', IsInbound: true, Denied: 20, Requests: 20 },
+    { Peer: 'db', OpenConnections: 3 },
+  ])
+  clock.advance(1_000)
+}
+
+const edgesOf = ({ Edges }: TrafficSummary) =>
+  (Edges ?? []).map(
+    (edge) =>
+      `${edge.Source}@${edge.SourceDatacenter} ${edge.Destination}@${edge.DestinationDatacenter} ${edge.Figures.Requests}/${edge.Figures.Denied}`,
+  )
+const statusesOf = ({ Datacenters }: TrafficSummary) =>
+  Object.fromEntries((Datacenters ?? []).map(({ Datacenter, Status }) => [Datacenter, Status]))
+
+const [PORTAL, DB, WEB] = [
+  'hr_portal@dc1 shop_api@dc2 20/20',
+  'shop_api@dc2 db@dc2 0/0',
+  'shop_web@dc1 shop_api@dc2 100/0',
+]
+
+test('both datacenters give the same figures, and count a denied request once', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  reportShop(mesh)
+  const [one, other] = [await mesh.summary(), await mesh.summary({}, 'dc2')]
+  assert.deepEqual(edgesOf(one), [PORTAL, DB, WEB])
+  assert.deepEqual({ ...one, Datacenters: [] }, { ...other, Datacenters: [] })
+  assert.deepEqual(
+    other.Datacenters?.map((each) => [each.Status, each.IsLocal, each.DefaultIntentionPolicy]),
+    [
+      ['ok', false, 'allow'],
+      ['ok', true, 'allow'],
+    ],
+  )
+  const [db, api] = one.Services ?? []
+  assert.equal(db?.Figures.OpenConnections, 3)
+  assert.deepEqual([api?.Service, api?.Figures.RequestsPerSecond, api?.Figures.SuccessRate], ['shop_api', 12, 0.75])
+  assert.ok(Math.abs((api?.Figures.P50Ms ?? 0) - 20) < 1)
+})
+
+test('a filter selects the edges of which one end matches it entirely', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  reportShop(mesh)
+  const hr = await mesh.summary({ Namespace: 'HR' })
+  assert.deepEqual([edgesOf(hr), hr.Services], [[PORTAL], []])
+  assert.deepEqual(edgesOf(await mesh.summary({ Namespace: 'default' })), [DB])
+  assert.deepEqual(edgesOf(await mesh.summary({ InDatacenter: 'dc1' })), [PORTAL, WEB])
+  assert.deepEqual(edgesOf(await mesh.summary({ Service: 'shop_api', InDatacenter: 'dc1' })), [])
+  const grouped = await mesh.summary({ IsGroupedByDatacenter: true })
+  assert.deepEqual([edgesOf(grouped), grouped.Services], [['@dc1 @dc2 120/20', '@dc2 @dc2 0/0'], []])
+})
+
+test('a series has every step, and its totals count open connections once', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  reportShop(mesh)
+  mesh.clock.advance(4_000)
+  reportShop(mesh)
+  const { Inbound, Outbound, InboundTotal, OutboundTotal } = await mesh.series({
+    Service: 'shop_api',
+    WindowMs: 15_000,
+  })
+  assert.deepEqual(
+    Inbound?.map(({ Figures }) => Figures.RequestsPerSecond),
+    [0, 24, 24],
+  )
+  assert.deepEqual(
+    Outbound?.map(({ Figures }) => Figures.OpenConnections),
+    [0, 3, 3],
+  )
+  assert.deepEqual([InboundTotal.RequestsPerSecond, InboundTotal.Denied, OutboundTotal.OpenConnections], [16, 40, 3])
+})
+
+test('a period ends when asked, and never reaches back beyond the last hour', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  const EndMs = mesh.clock.wallMs()
+  reportShop(mesh)
+  assert.deepEqual(edgesOf(await mesh.summary({ EndMs })), [])
+  mesh.clock.advance(30 * 60_000)
+  const half = await mesh.summary({ EndMs: EndMs + 5 * 60_000, WindowMs: 60 * 60_000 })
+  assert.deepEqual(edgesOf(half), [PORTAL, DB, WEB])
+  assert.ok(half.EndMs - half.StartMs < 40 * 60_000)
+  await assert.rejects(mesh.summary({ EndMs: EndMs - 60 * 60_000 }), /keep only the last hour/)
+})
+
+test('a token sees no name that it may not read, even by filtering or where it has more rights', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'], ACLS)
+  await mesh.grant('dc1', 'service "shop_api" { policy = "read" }')
+  await mesh.grant('dc2', READS_ALL)
+  reportShop(mesh)
+  assert.deepEqual(edgesOf(await mesh.summary({ Token: TOKEN })), ['@dc1 shop_api@dc2 120/20'])
+  assert.deepEqual(edgesOf(await mesh.summary({ Token: TOKEN, Namespace: 'hr' })), [])
+  await assert.rejects(mesh.summary({ Token: TOKEN, Service: 'hr_portal' }), /Permission denied/)
+  assert.deepEqual(edgesOf(await mesh.summary()), [], 'the anonymous token does not get the shared result')
+  assert.doesNotMatch(JSON.stringify(await mesh.summary({ Token: TOKEN }, 'dc2')), /shop_web/, 'dc1 hides it')
+
+  await mesh.grant('dc1', '')
+  assert.deepEqual(edgesOf(await mesh.summary({ Token: TOKEN })), [], 'a shared result does not outlive a permission')
+})
+
+test('a local token stays in its datacenter, and the others are marked', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'], ACLS)
+  await mesh.grant('dc1', READS_ALL, true)
+  reportShop(mesh)
+  const seen = await mesh.summary({ Token: TOKEN })
+  assert.deepEqual(statusesOf(seen), { dc1: 'ok', dc2: 'forbidden' })
+  assert.deepEqual(edgesOf(seen), ['hr_portal@dc1 shop_api@dc2 20/0', WEB])
+  assert.equal(statusesOf(await mesh.summary({ Token: TOKEN, Service: 'shop_api' })).dc2, 'forbidden')
+  assert.ok(mesh.all.of('dc1').sent.every(({ body }) => !body.includes(TOKEN)))
+})
+
+test('a service is silent until each of its registered proxies reports', async (context) => {
+  const mesh = await world(context, ['dc1'], ACLS)
+  await mesh.grant('dc1', `${READS_ALL} service "secret" { policy = "deny" }`)
+  await mesh.all.of('dc1').state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'N1', Address: '10.0.0.1' }))
+    for (const ID of ['web-1', 'web-2', 'secret-1']) {
+      const sidecar = ConnectProxyConfig.of({ DestinationServiceName: ID.slice(0, -2) })
+      tx.putService('N1', NodeService.of({ Kind: 'connect-proxy', ID, Service: 'sidecar', Proxy: sidecar }))
+    }
+    for (const Kind of ['ingress-gateway', 'mesh-gateway']) {
+      tx.putService('N1', NodeService.of({ Kind, ID: Kind, Service: Kind }))
+    }
+  })
+  const coverage = async () => {
+    mesh.clock.advance(1_000)
+    const [own] = (await mesh.summary({ Token: TOKEN })).Datacenters ?? []
+    return [own?.Proxies, own?.SilentServices]
+  }
+  for (const id of ['web-1', 'web-deregistered']) mesh.report('dc1', 'web', [], id)
+  assert.deepEqual(await coverage(), [1, ['ingress-gateway', 'web']])
+  mesh.report('dc1', 'web', [], 'web-2')
+  mesh.report('dc1', 'ingress-gateway', [])
+  assert.deepEqual(await coverage(), [3, []])
+  mesh.clock.advance(20_000)
+  assert.deepEqual(await coverage(), [0, ['ingress-gateway', 'web']])
+})
+
+test('datacenters that cannot answer are marked, and the rest is shown', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2', 'consul', 'off'])
+  const dc1 = mesh.all.of('dc1')
+  await dc1.state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'unseen' })))
+  mesh.all.silent.add('dc2')
+  reportShop(mesh)
+  const seen = await mesh.summary()
+  const expected = { consul: 'unsupported', dc1: 'ok', dc2: 'unreachable', off: 'disabled', unseen: 'unreachable' }
+  assert.deepEqual(statusesOf(seen), expected)
+  assert.ok(edgesOf(seen).includes(WEB))
+  assert.ok(dc1.sent.every(({ datacenter }) => datacenter !== 'consul'))
+  assert.ok(edgesOf(await mesh.summary({}, 'off')).includes(WEB), 'a server that does not collect still asks')
+
+  mesh.all.failing.set(datacenterTraffic.name, `rpc: can't find method ${datacenterTraffic.name}`)
+  mesh.clock.advance(1_000)
+  assert.equal(statusesOf(await mesh.summary()).off, 'unsupported')
+})
+
+/** Makes the other datacenters respond with `run`. */
+const responding = (run: () => Promise<DatacenterTrafficPart>): FederationOptions => ({
+  operations: [callOperation({ ...datacenterTraffic, run })],
+})
+
+test('a slow datacenter is cancelled before its call times out, and identical queries share the wait', async (context) => {
+  const never = responding(() => new Promise(() => {}))
+  const mesh = await world(context, ['dc1', 'dc2'], never)
+  const queries = [mesh.summary(), mesh.summary()]
+  await turn()
+  mesh.clock.advance(DATACENTER_TIMEOUT_MS)
+  for (const seen of await Promise.all(queries)) {
+    assert.deepEqual(statusesOf(seen), { dc1: 'ok', dc2: 'unreachable' })
+    assert.equal(seen.Datacenters?.[1]?.Detail, 'no response within 3.5s')
+  }
+  assert.deepEqual(
+    mesh.all.of('dc1').sent.map(({ signal, timeoutMs }) => [signal?.aborted, timeoutMs > DATACENTER_TIMEOUT_MS]),
+    [[true, true]],
+  )
+})
+
+test('a datacenter may speak only for its own services, within limits', async (context) => {
+  const tally = (SourceDatacenter: string, DestinationDatacenter: string, more: Partial<EdgeTally> = {}) =>
+    EdgeTally.of({ Source: 'a', SourceDatacenter, Destination: 'b', DestinationDatacenter, Requests: 5, ...more })
+  let Tallies = [
+    tally('dc2', 'dc1', { DeniedAtCallee: 9 }),
+    tally('dc1', 'dc2', { DeniedAtCallee: 2 }),
+    tally('dc1', 'dc1'),
+    tally('dc1', 'dc1', { Source: '' }),
+    tally('dc2', 'dc2', { Step: 1 }),
+    tally('dc2', 'dc2', { Source: '\u001b[2J' }),
+  ]
+  const lies = { Status: 'fine', Detail: `\u001b${'x'.repeat(9_000)}`, SilentServices: ['\u001b', 'a'] }
+  const lying = responding(async () => DatacenterTrafficPart.of({ ...lies, Tallies }))
+  const mesh = await world(context, ['dc1', 'dc2'], lying)
+  const seen = await mesh.summary()
+  assert.deepEqual(edgesOf(seen), ['a@dc1 b@dc2 0/2', 'a@dc2 b@dc1 5/0'])
+  const { Status, Detail = '', SilentServices } = seen.Datacenters?.[1] ?? {}
+  assert.deepEqual([Status, SilentServices], ['partial', ['a']])
+  assert.match(Detail, /^\\u001bx{499}$/)
+
+  Tallies = Array.from({ length: 50_001 }, () => tally('dc2', 'dc2'))
+  mesh.clock.advance(1_000)
+  const flooded = await mesh.summary()
+  assert.deepEqual([statusesOf(flooded).dc2, flooded.Edges], ['unreachable', []])
+})
+
+test('a request of another datacenter is bounded', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  reportShop(mesh)
+  const { endpoints } = mesh.all.of('dc1')
+  const ask = (BoundsMs: readonly number[]) => TrafficPartRequest.of({ BoundsMs, MaxTallies: 1 })
+  const caller = { remote: 'test', callerDatacenter: 'dc2', isServerOf: () => true }
+  for (const bounds of [[], [1], [2, 1], Array.from({ length: 100 }, (_, at) => at)]) {
+    const body = encode(TrafficPartRequest, ask(bounds))
+    await assert.rejects(endpoints.handle(datacenterTraffic.name, body, caller), /ascending steps/)
+  }
+  const { Tallies, IsTruncated } = await endpoints.call(datacenterTraffic, ask([0, mesh.clock.wallMs()]))
+  assert.deepEqual([Tallies?.length, IsTruncated], [1, true])
+})
