@@ -16,21 +16,12 @@ export class LocalFederation {
   readonly client: HttpClient
   /** "host:port" of the primary. */
   readonly server: string
-  /** "host:port" of the secondary. */
-  readonly secondary: string
   readonly token: string
   readonly #stop: () => Promise<void>
 
-  private constructor(
-    browser: TestBrowser,
-    server: string,
-    secondary: string,
-    token: string,
-    stop: () => Promise<void>,
-  ) {
+  private constructor(browser: TestBrowser, server: string, token: string, stop: () => Promise<void>) {
     this.browser = browser
     this.server = server
-    this.secondary = secondary
     this.token = token
     this.client = new HttpClient({ address: server, token })
     this.#stop = stop
@@ -49,9 +40,8 @@ export class LocalFederation {
       await up.says('Ctrl-C stops everything', { timeoutMs: 90_000 })
       const said = /\nIn a browser\n {2}http:\/\/(127\.0\.0\.1:\d+)\/ui\/ {3}log in with the bootstrap token/
       const server = said.exec(up.output)?.[1] ?? assert.fail(up.output)
-      const secondary = /secondary {2}HTTP http:\/\/(\S+)/.exec(up.output)?.[1] ?? assert.fail(up.output)
       const token = readFileSync(join(dataDir, 'dc1', 'bootstrap.token'), 'utf8').trim()
-      return new LocalFederation(await TestBrowser.start(server), server, secondary, token, stop)
+      return new LocalFederation(await TestBrowser.start(server), server, token, stop)
     } catch (error) {
       await stop()
       throw error
