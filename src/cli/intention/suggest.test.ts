@@ -9,9 +9,9 @@ import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { TrafficSample } from '#codec'
-import { runCommand } from '../../src/cli/test-run.ts'
-import { eventually } from '../support/eventually.ts'
-import { testServers } from '../support/servers.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { runCommand } from '../test-run.ts'
 
 const ROOT = '7c4f1a52-0d8e-4b6a-9c33-5e2f8a1b7d90'
 
