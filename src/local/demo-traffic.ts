@@ -36,9 +36,8 @@ async function keepCalling({ port, perSecond }: DemoRoute, signal: AbortSignal):
   const client = new HttpClient({ address: `127.0.0.1:${port}` })
   while (!signal.aborted) {
     // Failed calls are part of the demo: the sidecars count them.
-    await sleep(systemClock, randomMs(1000 / perSecond), signal)
-      .then(() => client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }))
-      .catch(() => undefined)
+    await client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
+    await sleep(systemClock, randomMs(1000 / perSecond), signal).catch(() => undefined)
   }
   client.close()
 }
