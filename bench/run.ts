@@ -28,6 +28,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   xds: () => import('./xds.ts'),
   envoy: () => import('./envoy.ts'),
   transparent: () => import('./transparent.ts'),
+  traffic: () => import('./traffic.ts'),
   gateway: () => import('./gateway.ts'),
   pods: () => import('./pods.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
