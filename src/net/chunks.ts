@@ -17,9 +17,11 @@ export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
   else pieces.push(chunk)
 }
 
+const EMPTY = Buffer.alloc(0)
+
 /** A growing buffer. Data that arrives in a single chunk is not copied. */
 export class CollectedBytes {
-  #buffer: Buffer = Buffer.alloc(0)
+  #buffer: Buffer = EMPTY
   #length = 0
 
   get length(): number {
@@ -41,7 +43,7 @@ export class CollectedBytes {
   }
 
   clear(): void {
-    this.#buffer = Buffer.alloc(0)
+    this.#buffer = EMPTY
     this.#length = 0
   }
 

@@ -20,35 +20,11 @@ import type { Duplex } from 'node:stream'
 import { type Clock, type Logger, type Metrics, messageOf, silentLogger, systemClock } from '#base'
 import { CollectedBytes } from './chunks.ts'
 import { netError } from './errors.ts'
+import { forEachMessage, type MessageHandler, messagesOf, onlyMessage, PREFIX_BYTES } from './grpc-messages.ts'
+import { GRPC_STATUS, GrpcError, type GrpcStatus } from './grpc-status.ts'
 import type { RpcRemote } from './rpc-server.ts'
 
-/** The status codes of the gRPC specification that this server sends. */
-export const GRPC_STATUS = {
-  ok: 0,
-  cancelled: 1,
-  invalidArgument: 3,
-  notFound: 5,
-  permissionDenied: 7,
-  resourceExhausted: 8,
-  aborted: 10,
-  unimplemented: 12,
-  internal: 13,
-  unavailable: 14,
-  unauthenticated: 16,
-} as const
-/** One of the status codes in GRPC_STATUS. */
-export type GrpcStatus = (typeof GRPC_STATUS)[keyof typeof GRPC_STATUS]
-
-/** Ends a call with a gRPC status and a message for the client. */
-export class GrpcError extends Error {
-  readonly status: GrpcStatus
-
-  constructor(status: GrpcStatus, text: string, cause?: unknown) {
-    super(text, { cause })
-    this.name = 'GrpcError'
-    this.status = status
-  }
-}
+export { GRPC_STATUS, GrpcError, type GrpcStatus }
 
 /** A call as passed to its handler. */
 export interface GrpcCall {
@@ -58,6 +34,8 @@ export interface GrpcCall {
   readonly message: Buffer
   /** The encoded messages of a streamed request, as they arrive. */
   readonly messages: AsyncIterable<Buffer>
+  /** Reads a streamed request instead of `messages`, with less memory. @throws GrpcError, or the handler's error */
+  forEachMessage?(handle: MessageHandler): Promise<void>
   /**
    * Registers `check`, which is called with each message's length before the message is received. If `check` throws,
    * the request stream ends.
@@ -107,8 +85,6 @@ export const GRPC_LIMITS: GrpcLimits = {
 const SESSION_MEMORY_MB = 64
 /** Maximum size of a call's metadata, which stays in memory for the whole call. */
 const MAX_HEADER_BYTES = 16 * 1024
-/** Each message's prefix holds a compression flag and the length. */
-const PREFIX_BYTES = 5
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
 /** The client's address, and the server's logging, metrics and limits. */
@@ -203,6 +179,8 @@ class GrpcConnection {
         messages: isStreamed
           ? messagesOf(stream, this.#limits.streamedBytes, (bytes) => check?.(bytes))
           : only(message),
+        forEachMessage: (handle) =>
+          forEachMessage(stream, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
         onMessageLength: (given) => {
           check = given
         },
@@ -267,64 +245,6 @@ function checkHeaders(headers: IncomingHttpHeaders): void {
 
 async function* only(message: Buffer): AsyncGenerator<Buffer> {
   yield message
-}
-
-/**
- * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
- * message, because the wait can take hours.
- *
- * @throws GrpcError for a message that is too large, compressed or truncated
- */
-async function* messagesOf(
-  stream: ServerHttp2Stream,
-  maxBytes: number,
-  onLength: (bytes: number) => void,
-): AsyncGenerator<Buffer> {
-  const received = new CollectedBytes()
-  const chunks = stream.iterator({ destroyOnReturn: false })
-  try {
-    while (await receive(chunks, received)) {
-      while (hasMessage(received, maxBytes, onLength)) yield takeMessage(received)
-    }
-  } finally {
-    await chunks.return?.()
-  }
-  if (received.length > 0) throw new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was truncated')
-}
-
-async function receive(chunks: AsyncIterator<Buffer>, received: CollectedBytes): Promise<boolean> {
-  const { value, done } = await chunks.next()
-  if (!done) received.add(value)
-  return !done
-}
-
-const lengthOf = (received: CollectedBytes): number => received.bytes().readUInt32BE(1)
-
-function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes: number) => void): boolean {
-  if (received.length < PREFIX_BYTES) return false
-  const length = lengthOf(received)
-  if (length > maxBytes) {
-    throw new GrpcError(GRPC_STATUS.resourceExhausted, `Message is above the limit of ${maxBytes} bytes`)
-  }
-  onLength(length)
-  return received.length >= PREFIX_BYTES + length
-}
-
-/** Removes and returns the first buffered message. */
-function takeMessage(received: CollectedBytes): Buffer {
-  const bytes = received.bytes()
-  const end = PREFIX_BYTES + lengthOf(received)
-  received.clear()
-  if (end < bytes.length) received.add(bytes.subarray(end))
-  return onlyMessage(bytes.subarray(0, end))
-}
-
-function onlyMessage(bytes: Buffer): Buffer {
-  if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
-    throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)
-  }
-  if (bytes[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not supported')
-  return bytes.subarray(PREFIX_BYTES)
 }
 
 /**

@@ -3,7 +3,7 @@
  * both, the first message names the proxy, and the server sends nothing until the stream ends.
  */
 import { aclError } from '#acl'
-import { type Clock, HanseError, type Metrics, messageOf, networkOf } from '#base'
+import { type Clock, HanseError, type Metrics, messageOf, minorGcTrigger, networkOf } from '#base'
 import type { NodeService } from '#codec'
 import { type AclPermissions, type Endpoints, requireServiceWrite } from '#endpoints'
 import { GATEWAY_TRAFFIC_EVENT } from '#federation'
@@ -19,6 +19,11 @@ import { MAX_REPORT_BYTES } from './protocol.ts'
 const BUDGET: BudgetLimits = { totalBytes: 32 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
 /** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
 const RATE = { bytesPerMs: 512, burstBytes: 4 * MAX_REPORT_BYTES, floorBytes: 8_000 }
+/**
+ * Reports leave several times their size in garbage. V8 would collect it only when its young generation is full, and
+ * let that grow to 100 MB.
+ */
+const COLLECT_AFTER_BYTES = 1024 * 1024
 
 /** A registered proxy, as of the message that it has just sent. */
 export interface ReportingProxy {
@@ -51,6 +56,7 @@ export const serviceOfProxy = ({ Kind, Proxy: proxy, Service }: NodeService): st
 export class ReportStreams {
   readonly #dependencies: ReportDependencies
   readonly #budget = new MemoryBudget(BUDGET)
+  readonly #onHandled = minorGcTrigger(COLLECT_AFTER_BYTES)
 
   constructor(dependencies: ReportDependencies) {
     this.#dependencies = dependencies
@@ -85,51 +91,48 @@ export class ReportStreams {
       if (bytes > MAX_REPORT_BYTES) throw exhausted(`a report is above the limit of ${MAX_REPORT_BYTES} bytes`)
       account.hold(bytes)
     })
-    const messages = call.messages[Symbol.asyncIterator]()
     const stream: Stream = {
       call,
       handle,
-      messages,
       allowance: RATE.burstBytes,
       lastMs: 0,
       release: () => account.hold(0),
     }
     try {
-      await Promise.race([ended.promise, this.#readAll(stream)])
+      await Promise.race([ended.promise, call.forEachMessage?.((message) => this.#read(stream, message))])
     } finally {
       account.close()
       call.signal.removeEventListener('abort', onAbort)
     }
   }
 
-  async #readAll(stream: Stream): Promise<void> {
-    // When Envoy's filter shrinks a message while the request's headers still wait for a connection, Envoy adds that
-    // message's length to them. HTTP/2 then allows no second message, so the stream must end before one is lost.
-    const isSingle = stream.call.metadata('content-length') !== ''
-    let isOpen = true
-    while (isOpen) isOpen = (await this.#readNext(stream)) && !isSingle
+  /** Synchronous unless the token must be fetched, so that nothing of a message outlives it. */
+  #read(stream: Stream, message: Buffer): boolean | Promise<boolean> {
+    this.#limitRate(stream, message.length)
+    // The token and the registration are checked for every message, because either may change.
+    const rights = this.#rightsOf(stream.call)
+    if (rights instanceof Promise) return rights.then((fetched) => this.#deliver(stream, message, fetched))
+    return this.#deliver(stream, message, rights)
   }
 
-  /** A separate function, so that no message stays in memory while the stream waits for the next. */
-  async #readNext(stream: Stream): Promise<boolean> {
-    const { value: message, done } = await stream.messages.next()
-    if (done) return false
-    this.#limitRate(stream, message.length)
-    stream.envoy ??= decoded(() => readNode(fieldOf(fieldOf(message, 1), 1)))
-    if (stream.envoy.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
-    // The token and the registration are checked for every message, because either may change.
-    const rights = await this.#rightsOf(stream.call)
+  /** @returns whether the stream goes on */
+  #deliver(stream: Stream, message: Buffer, rights: AclPermissions): boolean {
+    const { call } = stream
     stream.release()
+    stream.envoy ??= decoded(() => readNode(fieldOf(fieldOf(message, 1), 1)))
     const { id, nodeName } = stream.envoy
+    if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || this.#dependencies.nodeName
     const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
     // As with xDS, an Envoy may start before it is registered.
-    if (service === undefined) return true
-    if (service.Kind !== 'mesh-gateway' || !reportsAsGateway(rights))
-      requireServiceWrite(rights, serviceOfProxy(service))
-    if (service.Kind === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the node ID does not name a proxy')
-    decoded(() => stream.handle(message, { node, service, rights, token: stream.call.metadata(TOKEN_METADATA_KEY) }))
-    return true
+    if (service !== undefined) {
+      requireReporter(rights, service)
+      decoded(() => stream.handle(message, { node, service, rights, token: call.metadata(TOKEN_METADATA_KEY) }))
+    }
+    this.#onHandled(message.length)
+    // When Envoy's filter shrinks a message while the request's headers still wait for a connection, Envoy adds that
+    // message's length to them. HTTP/2 then allows no second message, so the stream must end before one is lost.
+    return call.metadata('content-length') === ''
   }
 
   #rightsOf(call: GrpcCall): AclPermissions | Promise<AclPermissions> {
@@ -148,7 +151,6 @@ export class ReportStreams {
 interface Stream {
   readonly call: GrpcCall
   readonly handle: ReportHandler
-  readonly messages: AsyncIterator<Buffer>
   /** Frees the memory budget of a message. @throws GrpcError if the stream has ended */
   readonly release: () => void
   envoy?: EnvoyNode
@@ -159,6 +161,13 @@ interface Stream {
 
 /** A mesh gateway in Kubernetes may write no service, because the controller registers it. */
 const reportsAsGateway = ({ allows }: AclPermissions): boolean => allows.eventWrite(GATEWAY_TRAFFIC_EVENT)
+
+/** @throws PERMISSION_DENIED, GrpcError */
+function requireReporter(rights: AclPermissions, service: NodeService): void {
+  if (service.Kind === 'mesh-gateway' && reportsAsGateway(rights)) return
+  requireServiceWrite(rights, serviceOfProxy(service))
+  if (service.Kind === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the node ID does not name a proxy')
+}
 
 const exhausted = (text: string) => new GrpcError(GRPC_STATUS.resourceExhausted, text)
 

@@ -1,0 +1,127 @@
+/**
+ * Splits the body of a gRPC request into its messages.
+ */
+import type { ServerHttp2Stream } from 'node:http2'
+import { CollectedBytes } from './chunks.ts'
+import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
+
+/** Each message's prefix holds a compression flag and the length. */
+export const PREFIX_BYTES = 5
+
+/**
+ * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
+ * message, because the wait can take hours.
+ *
+ * @throws GrpcError for a message that is too large, compressed or truncated
+ */
+export async function* messagesOf(
+  stream: ServerHttp2Stream,
+  maxBytes: number,
+  onLength: (bytes: number) => void,
+): AsyncGenerator<Buffer> {
+  const received = new CollectedBytes()
+  const chunks = stream.iterator({ destroyOnReturn: false })
+  try {
+    while (await receive(chunks, received)) {
+      while (hasMessage(received, maxBytes, onLength)) yield takeMessage(received)
+    }
+  } finally {
+    await chunks.return?.()
+  }
+  if (received.length > 0) throw truncated()
+}
+
+/** Handles one message of a streamed request, and returns whether it wants more. */
+export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
+
+/**
+ * Like messagesOf(), but calls a handler. A stream's iterator keeps the last chunk until the next one arrives. With
+ * thousands of streams that each send every few seconds, all of their bytes would reach V8's old generation.
+ *
+ * @returns a promise that resolves when the request ends or the handler wants no more
+ */
+export function forEachMessage(
+  stream: ServerHttp2Stream,
+  maxBytes: number,
+  onLength: (bytes: number) => void,
+  handle: MessageHandler,
+): Promise<void> {
+  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  const received = new CollectedBytes()
+  let state: 'reading' | 'waiting' | 'over' = 'reading'
+  const stop = (error?: unknown) => {
+    state = 'over'
+    stream.off('data', onData).pause()
+    received.clear()
+    if (error === undefined) resolve()
+    else reject(error)
+  }
+  const resume = (wantsMore: boolean) => {
+    if (!wantsMore) return stop()
+    state = 'reading'
+    stream.resume()
+    deliver()
+  }
+  const deliver = () => {
+    try {
+      while (state === 'reading' && hasMessage(received, maxBytes, onLength)) {
+        const wantsMore = handle(takeMessage(received))
+        if (wantsMore === false) stop()
+        else if (wantsMore !== true) {
+          state = 'waiting'
+          stream.pause()
+          wantsMore.then(resume, stop)
+        }
+      }
+      if (state === 'reading' && (stream.readableEnded || stream.destroyed))
+        stop(received.length > 0 ? truncated() : undefined)
+    } catch (error) {
+      stop(error)
+    }
+  }
+  const onData = (chunk: Buffer) => {
+    received.add(chunk)
+    deliver()
+  }
+  stream.on('data', onData).once('end', deliver).once('close', deliver)
+  deliver()
+  return promise
+}
+
+const truncated = () => new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was truncated')
+
+async function receive(chunks: AsyncIterator<Buffer>, received: CollectedBytes): Promise<boolean> {
+  const { value, done } = await chunks.next()
+  if (!done) received.add(value)
+  return !done
+}
+
+const lengthOf = (received: CollectedBytes): number => received.bytes().readUInt32BE(1)
+
+function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes: number) => void): boolean {
+  if (received.length < PREFIX_BYTES) return false
+  const length = lengthOf(received)
+  if (length > maxBytes) {
+    throw new GrpcError(GRPC_STATUS.resourceExhausted, `Message is above the limit of ${maxBytes} bytes`)
+  }
+  onLength(length)
+  return received.length >= PREFIX_BYTES + length
+}
+
+/** Removes and returns the first buffered message. */
+function takeMessage(received: CollectedBytes): Buffer {
+  const bytes = received.bytes()
+  const end = PREFIX_BYTES + lengthOf(received)
+  received.clear()
+  if (end < bytes.length) received.add(bytes.subarray(end))
+  return onlyMessage(bytes.subarray(0, end))
+}
+
+/** Removes the prefix of a request's single message. @throws GrpcError */
+export function onlyMessage(bytes: Buffer): Buffer {
+  if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
+    throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)
+  }
+  if (bytes[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not supported')
+  return bytes.subarray(PREFIX_BYTES)
+}
