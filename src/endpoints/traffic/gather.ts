@@ -23,6 +23,8 @@ const RPC_TIMEOUT_MS = 30_000
 /** The tallies of one query are divided equally among the datacenters, but each may send the minimum. */
 const MAX_TALLIES = 100_000
 const MIN_TALLIES_PER_PART = 2_000
+/** The decoder counts each field as a value. This leaves room for the fields of later releases. */
+const MAX_VALUES_PER_RECORD = 32
 const STATUSES = ['ok', 'partial', 'disabled']
 const NOT_ACCEPTED = 'the token is local to another datacenter, so only what the anonymous token may read is shown'
 
@@ -83,7 +85,8 @@ function marked(Datacenter: string, Status: string, detail: string): Contributio
 async function askDatacenter(context: CallContext, datacenter: string, args: TrafficPartRequest) {
   // Consul's servers would log each call as an error.
   if (queriesOf(context).runsConsul(datacenter)) return marked(datacenter, 'unsupported', 'its servers run Consul')
-  const replyLimits = { records: args.MaxTallies + 1, values: args.MaxTallies + MAX_SILENT_SERVICES }
+  const records = args.MaxTallies + 1
+  const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_SILENT_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
     const part = await within(context.clock, DATACENTER_TIMEOUT_MS, (signal) =>

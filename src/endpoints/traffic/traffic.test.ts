@@ -266,7 +266,10 @@ test('a datacenter may speak only for its own services, within limits', async (c
   assert.deepEqual([Status, SilentServices], ['partial', ['a']])
   assert.match(Detail, /^\\u001bx{499}$/)
 
-  Tallies = Array.from({ length: 50_001 }, () => tally('dc2', 'dc2'))
+  Tallies = Array.from({ length: 50_000 }, () => tally('dc2', 'dc2'))
+  mesh.clock.advance(1_000)
+  assert.deepEqual(edgesOf(await mesh.summary()), ['a@dc2 b@dc2 250000/0'], 'a response at the limit is accepted')
+  Tallies.push(tally('dc2', 'dc2'))
   mesh.clock.advance(1_000)
   const flooded = await mesh.summary()
   assert.deepEqual([statusesOf(flooded).dc2, flooded.Edges], ['unreachable', []])
