@@ -16,7 +16,7 @@ import type {
 } from '#codec'
 import type { KeyOperations } from '#gossip'
 import type { TrafficStore } from '#traffic'
-import type { TrafficQueries } from './traffic/queries.ts'
+import type { TrafficQueries } from './traffic/query-state.ts'
 
 /** The target datacenter and protocol of a stream. */
 export interface StreamRequest {

@@ -28,7 +28,7 @@ export const serverTraffic = callOperation({
   reply: ServerTrafficPart,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  authorize: requireFilteredService,
+  authorize: (args: TrafficPartRequest, permissions) => requireFilteredService(args, permissions),
   run: async (context, args) => ownPart(context, checked(args)),
 })
 
@@ -39,7 +39,7 @@ export const datacenterTraffic = callOperation({
   reply: DatacenterTrafficPart,
   scope: 'here',
   callers: () => ANY_DATACENTER,
-  authorize: requireFilteredService,
+  authorize: (args: TrafficPartRequest, permissions) => requireFilteredService(args, permissions),
   run: async (context, args) => datacenterPart(context, checked(args)),
 })
 

@@ -24,7 +24,7 @@ import { proxyKey, TrafficStore } from '#traffic'
 import { callOperation } from '../operation.ts'
 import { type FederationOptions, federation } from '../testing/fixture.ts'
 import { DATACENTER_TIMEOUT_MS } from './gather.ts'
-import { TrafficQueries } from './queries.ts'
+import { TrafficQueries } from './query-state.ts'
 import { datacenterTraffic, series, summary } from './traffic.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'

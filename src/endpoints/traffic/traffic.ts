@@ -31,7 +31,7 @@ export const summary = callOperation({
   args: TrafficRequest,
   reply: TrafficSummary,
   scope: 'here',
-  authorize: requireFilteredService,
+  authorize: (args: TrafficRequest, permissions) => requireFilteredService(args, permissions),
   run: (context, args) =>
     shared(queriesOf(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = windowBounds(...periodOf(context, args))
@@ -58,7 +58,7 @@ export const series = callOperation({
   args: TrafficRequest,
   reply: TrafficSeries,
   scope: 'here',
-  authorize: requireFilteredService,
+  authorize: (args: TrafficRequest, permissions) => requireFilteredService(args, permissions),
   run: (context, args) =>
     shared(queriesOf(context).series, context, args, async () => {
       if (args.Service === '') throw invalid('a series needs a service')
