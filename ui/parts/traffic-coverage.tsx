@@ -30,7 +30,7 @@ export function CoverageBanner({ datacenters }: CoverageProps) {
             <bdi>{Datacenter}</bdi>
           </strong>{' '}
           {Status === 'ok' ? 'has reached a limit, so some calls are missing' : (GAPS[Status] ?? `is ${Status}`)}.{' '}
-          {Detail !== '' && <bdi class="soft">{Detail}</bdi>}
+          {Detail !== '' && <bdi class="soft">Cause: {Detail}</bdi>}
         </p>
       ))}
     </div>

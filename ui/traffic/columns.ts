@@ -8,9 +8,12 @@ export interface Link {
   readonly to: string
 }
 
+/** Calls that all go to the right are easier to follow, which is worth this many columns of scrolling. */
+const EXTRA_COLUMNS = 2
+
 /**
- * Puts each node to the right of its callers, except where a call closes a cycle. If that takes more than `maxColumns`,
- * each node is put to the right of its nearest caller only, and the last column takes the rest.
+ * Puts each node to the right of its callers, except where a call closes a cycle. If that takes too many columns,
+ * each node is put to the right of its nearest caller only, and the last of `maxColumns` takes the rest.
  *
  * @returns the column of each node, from 0, without empty columns
  */
@@ -27,7 +30,7 @@ export function columnsOf(nodes: readonly string[], links: readonly Link[], maxC
       Number(called.has(left)) - Number(called.has(right)) || calleesOf(right).length - calleesOf(left).length,
   )
   const longest = byLongestPath(starts, calleesOf)
-  if (Math.max(0, ...longest.values()) < maxColumns) return longest
+  if (Math.max(0, ...longest.values()) < maxColumns + EXTRA_COLUMNS) return longest
   const columns = new Map(starts.filter((node) => !called.has(node)).map((node) => [node, 0]))
   for (const start of starts) {
     if (!columns.has(start)) columns.set(start, 0)

@@ -8,7 +8,7 @@ import type { TrafficFigures } from '../server/traffic.ts'
 import { byKey, type Call, type CallEnd, type CallFilter, isInScope, rankOf, volumeOf } from './calls.ts'
 
 /** With more edges, lines cross too often to follow. */
-export const MAX_EDGES = 30
+const MAX_EDGES = 40
 
 /** A service, or the services of one namespace in one datacenter. */
 export interface GraphNode {
@@ -64,7 +64,10 @@ export function graphOf(
   const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
   // A group can have calls only within itself, and so no edge.
   const alone = nodes
-    .filter((node) => node.isGroup && !linked.has(node))
+    .filter(
+      (node) =>
+        node.isGroup && !linked.has(node) && node.received.some(({ from, to }) => from.groupKey === to.groupKey),
+    )
     .map((node) => ({ node, rank: rankOf(sumOfFigures(node.received.map(({ figures }) => figures))) }))
     .sort((left, right) => left.rank - right.rank)
     .slice(0, MAX_EDGES)

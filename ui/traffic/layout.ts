@@ -5,16 +5,19 @@
  * Nothing can overlap. A node has a row for each edge that enters it, with room for the edge's label, and an edge that
  * passes a column has a lane of its own there. The result depends on the names only, so changing figures move nothing.
  */
+import { localName } from '../intentions/namespaces.ts'
 import { columnsOf } from './columns.ts'
 import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 
 /** The width of the area before a node that holds the labels, and the height of one label's row. */
-export const [LABEL_WIDTH, ROW_HEIGHT] = [96, 36]
+export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 38]
 export const ARROW_WIDTH = 7
-const [NODE_WIDTH, NODE_HEIGHT, GROUP_HEIGHT, LANE_HEIGHT] = [140, 46, 62, 2]
+const [NODE_WIDTH, NODE_HEIGHT, TALL_NODE_HEIGHT, LANE_HEIGHT] = [136, 46, 64, 2]
+/** A longer name may need a second line. */
+const CHARACTERS_PER_LINE = 12
 /** The range of the width between columns, in which lines curve. */
-const [MIN_BEND, MAX_BEND] = [44, 200]
-const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [20, 36, 10, 12]
+const [MIN_BEND, MAX_BEND] = [42, 200]
+const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [16, 36, 10, 12]
 /** The graph may scroll sideways rather than have fewer columns. */
 const MIN_COLUMNS = 4
 
@@ -100,7 +103,8 @@ function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) 
   const nodeSlots = new Map<GraphNode, Slot>()
   for (const node of nodes) {
     const rows = edges.filter(({ to }) => to === node).length
-    const height = Math.max(node.isGroup ? GROUP_HEIGHT : NODE_HEIGHT, rows * ROW_HEIGHT)
+    const isTall = node.isGroup || localName(node.end.service, node.end.namespace).length > CHARACTERS_PER_LINE
+    const height = Math.max(isTall ? TALL_NODE_HEIGHT : NODE_HEIGHT, rows * ROW_HEIGHT)
     nodeSlots.set(node, {
       datacenter: node.datacenter,
       column: columns.get(node.key) ?? 0,

@@ -21,6 +21,9 @@ import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 import { ARROW_WIDTH, type Box, LABEL_WIDTH, layOut, ROW_HEIGHT, type Route } from './layout.ts'
 import { trafficUrl } from './links.ts'
 
+/** A graph that is too wide shrinks to this scale, and then scrolls. */
+const MIN_ZOOM = 0.85
+
 interface TrafficGraphProps {
   readonly graph: Graph
   readonly datacenters: readonly string[]
@@ -36,8 +39,10 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
   useLayoutEffect(() => {
     const measure = () => setAvailable(frame.current?.clientWidth ?? 0)
     measure()
-    addEventListener('resize', measure)
-    return () => removeEventListener('resize', measure)
+    // The width also changes when the page gets a scroll bar.
+    const observer = new ResizeObserver(() => requestAnimationFrame(measure))
+    if (frame.current !== null) observer.observe(frame.current)
+    return () => observer.disconnect()
   }, [])
   const { width, height, bands, boxes, routes } = useMemo(
     () => layOut(graph, datacenters, available),
@@ -56,9 +61,10 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
   const lines = graph.edges.toSorted(
     (left, right) => Number(lit.has(left)) - Number(lit.has(right)) || rankOf(right.figures) - rankOf(left.figures),
   )
+  const zoom = Math.max(MIN_ZOOM, Math.min(1, Math.floor((100 * available) / width) / 100))
   return (
     <div class="traffic-graph" ref={frame}>
-      <div style={{ minWidth: `${width}px`, height: `${height}px` }}>
+      <div style={{ minWidth: `${width}px`, height: `${height}px`, zoom: String(zoom) }}>
         {bands.map(({ datacenter, top, height }) => (
           <div key={datacenter} class="band" style={{ top: `${top}px`, height: `${height}px` }}>
             <bdi>{datacenter}</bdi>

@@ -51,6 +51,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
       >
         {(summary) => <Calls {...{ datacenter, datacenters, summary, calls, filter }} />}
       </QueryResult>
+      {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <SilentServices datacenters={live.value?.Datacenters ?? null} />
     </Page>
   )
@@ -82,6 +83,17 @@ function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
   }
   const choices = [TRAFFIC_WINDOW, names.length > 1 ? where : undefined, namespaces, ONLY, namespaces && GROUPING, SORT]
   return { filter, choices: choices.filter((choice) => choice !== undefined) }
+}
+
+/** Rates are averages over the whole period, so they are too low if servers started during it. */
+function LateStart({ summary: { Datacenters, StartMs } }: { readonly summary: TrafficSummary }) {
+  const late = (Datacenters ?? []).filter(({ SinceMs }) => SinceMs > StartMs).map(({ Datacenter }) => Datacenter)
+  if (late.length === 0) return null
+  return (
+    <p class="soft said">
+      Servers of <bdi>{late.join(', ')}</bdi> started to collect during this period, so rates may be too low.
+    </p>
+  )
 }
 
 function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }) {
@@ -134,7 +146,7 @@ function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) 
           </section>
           <section class="traffic">
             <h2 id="calls" tabIndex={-1}>
-              {countOfTotal(selected.length, calls.length, 'call')}
+              {countOfTotal(selected.length, calls.length, 'edge')}
             </h2>
             <CallTable key={view} calls={selected} onOpen={setOpened} />
           </section>
