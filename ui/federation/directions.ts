@@ -3,6 +3,8 @@
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import { type Health, worstFirst } from '../parts/health.tsx'
+import { sumOfFigures, volumeText } from '../parts/traffic-figures.ts'
+import type { TrafficFigures, TrafficSummary } from '../server/traffic.ts'
 import { type DatacenterView, healthOfDatacenter } from './federation.ts'
 import { type DatacenterCoordinates, roundTripMs } from './round-trip.ts'
 
@@ -20,6 +22,8 @@ export interface Direction {
    * traffic.
    */
   readonly traffic: FederationStatus['Traffic'][string] | undefined
+  /** The calls from services in `from` to services in `to` in the last minute; undefined if they are not known. */
+  readonly calls: TrafficFigures | undefined
 }
 
 /** A link between two datacenters, with the status from both sides. */
@@ -40,6 +44,23 @@ export function rateOf({ directions }: Link): number | undefined {
   return reported.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
 }
 
+/** The link's calls in both directions; undefined if none were observed. */
+export function callsOf({ directions }: Link): TrafficFigures | undefined {
+  const sum = sumOfFigures(directions.flatMap(({ calls }) => calls ?? []))
+  return volumeText(sum) === '' ? undefined : sum
+}
+
+/** Returns a function that adds up the calls from one datacenter to another. */
+function callsLookup(summary: TrafficSummary | undefined): (from: string, to: string) => TrafficFigures | undefined {
+  const edges = Map.groupBy(summary?.Edges ?? [], (edge) => `${edge.SourceDatacenter} ${edge.DestinationDatacenter}`)
+  return (from, to) => {
+    // The callers' proxies count the calls, so a datacenter that does not report has unknown calls rather than none.
+    const status = summary?.Datacenters?.find(({ Datacenter }) => Datacenter === from)?.Status
+    if (status !== 'ok' && status !== 'partial') return undefined
+    return sumOfFigures((edges.get(`${from} ${to}`) ?? []).map(({ Figures }) => Figures))
+  }
+}
+
 /** Why a datacenter's view is unavailable, by HTTP status. */
 const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
 
@@ -47,11 +68,15 @@ const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission den
 export function linksOf(
   views: readonly DatacenterView[],
   coordinates: readonly DatacenterCoordinates[],
+  traffic?: TrafficSummary,
 ): readonly Link[] {
+  const callsBetween = callsLookup(traffic)
+  const direction = (view: DatacenterView, { from: to }: DatacenterView) =>
+    directionOf(view, to, callsBetween(view.from, to))
   const links = views.flatMap((one, index) =>
     views.slice(index + 1).map((other): Link => {
-      const directions = [directionOf(one, other.from), directionOf(other, one.from)] as const
-      const [health = 'unknown'] = directions.map((direction) => direction.health).sort(worstFirst)
+      const directions = [direction(one, other), direction(other, one)] as const
+      const [health = 'unknown'] = directions.map((each) => each.health).sort(worstFirst)
       const rttMs = roundTripMs(coordinates, one.from, other.from)
       return { key: `${one.from}~${other.from}`, directions, health, rttMs }
     }),
@@ -59,10 +84,10 @@ export function linksOf(
   return links.sort((left, right) => worstFirst(left.health, right.health))
 }
 
-function directionOf({ from, live }: DatacenterView, to: string): Direction {
+function directionOf({ from, live }: DatacenterView, to: string, calls: Direction['calls']): Direction {
   const status = live.error === undefined ? live.value?.Datacenters.find(({ Name }) => Name === to) : undefined
   const traffic = live.error === undefined ? live.value?.Traffic[to] : undefined
-  const known = (health: Health, words: string): Direction => ({ from, to, health, words, status, traffic })
+  const known = (health: Health, words: string): Direction => ({ from, to, health, words, status, traffic, calls })
   if (live.error !== undefined) {
     return known('unknown', UNKNOWN_REASONS[live.error.status] ?? `unknown: ${from} is not responding`)
   }

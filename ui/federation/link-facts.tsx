@@ -5,6 +5,7 @@ import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize, RelativeTime } from '../parts/parts.tsx'
+import { figuresText } from '../parts/traffic-figures.ts'
 import { Elapsed, msText, rateText } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
 import type { Direction, Link } from './directions.ts'
@@ -21,6 +22,7 @@ export function LinkFacts({ link, views }: { readonly link: Link; readonly views
   const rows: readonly (readonly [string, (direction: Direction) => ComponentChildren])[] = [
     ['State', (direction) => <State direction={direction} />],
     ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : msText(tookMs))],
+    ['Service calls', ({ calls }) => (calls === undefined ? <span class="soft">unknown</span> : figuresText(calls))],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
     ['Servers (gossip)', withStatus(serverCountsText)],
     ['Remote mesh gateways', withStatus((status) => <Gateways status={status} />)],

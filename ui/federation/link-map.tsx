@@ -6,8 +6,10 @@ import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { DatacenterStatus } from '#client'
 import { pluralize } from '../parts/parts.tsx'
+import { errorShare, figuresText, percentText, trafficHealth, volumeText } from '../parts/traffic-figures.ts'
 import { msText, rateText } from '../parts/units.tsx'
-import { type Link, rateOf } from './directions.ts'
+import type { TrafficFigures } from '../server/traffic.ts'
+import { callsOf, type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
 import { type LinkHalfPaths, linkHalfPaths, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
 
@@ -75,7 +77,9 @@ function useWidth(element: RefObject<Element>): number {
 
 /** The link's tooltip, since there is no room for labels where lines cross. */
 function tooltipOf({ directions, rttMs: tookMs }: Link): string {
-  const lines = directions.map(({ from, to, words }) => `${from} → ${to}: ${words}`)
+  const lines = directions.map(
+    ({ from, to, words, calls }) => `${from} → ${to}: ${words}${calls === undefined ? '' : `, ${figuresText(calls)}`}`,
+  )
   return [...lines, ...(tookMs === undefined ? [] : [`round trip ${msText(tookMs)}`])].join('\n')
 }
 
@@ -100,12 +104,18 @@ function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalf
   )
 }
 
-/** Shows the round-trip time on the line, and the throughput below it. */
+/** Shows the round-trip time on the line, the service calls above it, and the throughput below it. */
 function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }) {
   const rate = rateOf(link)
   if (link.health === 'critical') return null
+  const calls = callsOf(link)
   return (
     <>
+      {calls !== undefined && (
+        <text class={`label calls ${trafficHealth(calls)}`} x={x} y={y - 14}>
+          {callsText(calls)}
+        </text>
+      )}
       {link.rttMs !== undefined && (
         <text class="label" x={x} y={y + 4}>
           {msText(link.rttMs)}
@@ -118,6 +128,12 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
       )}
     </>
   )
+}
+
+/** The volume and errors of a link's calls. There is no room for denials too, which say nothing about the link. */
+function callsText(calls: TrafficFigures): string {
+  const share = errorShare(calls)
+  return share ? `${volumeText(calls)}, ${percentText(share)} errors` : volumeText(calls)
 }
 
 interface DatacenterBoxProps {

@@ -6,6 +6,7 @@ import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, setParameter } from '../parts/router.ts'
 import { Elapsed, msText } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
+import { useTraffic } from '../server/traffic.ts'
 import { type Link, linksOf } from './directions.ts'
 import { type DatacenterView, statusOf } from './federation.ts'
 import { LinkFacts } from './link-facts.tsx'
@@ -20,7 +21,8 @@ const MIN_FOR_FILTER = 4
 /** Shows connectivity between datacenters. The selection is stored in the URL. */
 export function Links({ views }: { readonly views: readonly DatacenterView[] }) {
   const { value: coordinates = [] } = useLive<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
-  const links = linksOf(views, coordinates)
+  const traffic = useTraffic({ group: 'datacenter' })
+  const links = linksOf(views, coordinates, traffic.error === undefined ? traffic.value : undefined)
   const { query } = currentRoute.value
   const names = views.map(({ from }) => from)
   const end = names.length < MIN_FOR_FILTER ? undefined : names.find((name) => name === query.get('of'))

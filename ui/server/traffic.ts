@@ -72,6 +72,9 @@ export interface TrafficSeries {
   readonly Datacenters: readonly TrafficCoverage[] | null
   readonly Inbound: readonly TrafficStep[] | null
   readonly Outbound: readonly TrafficStep[] | null
+  /** The figures over all steps. */
+  readonly InboundTotal: TrafficFigures
+  readonly OutboundTotal: TrafficFigures
 }
 
 /** The parameters of a traffic query. The server that serves the UI asks all datacenters, so there is no `dc`. */
@@ -81,6 +84,8 @@ export type TrafficQuery = {
   readonly service?: string | undefined
   readonly namespace?: string | undefined
   readonly datacenter?: string | undefined
+  /** Asks for one edge for each pair of datacenters, without service names. */
+  readonly group?: 'datacenter'
 }
 
 /** Watches the services and edges that match a query. */
