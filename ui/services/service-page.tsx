@@ -1,5 +1,5 @@
 /**
- * The service page, with tabs for instances, topology, routing, intentions and tags.
+ * The service page, with tabs for instances, topology, traffic, routing, intentions and tags.
  */
 
 import { localName, namespaceOption } from '../intentions/namespaces.ts'
@@ -15,6 +15,7 @@ import { Instances } from './instances.tsx'
 import { Routing } from './routing.tsx'
 import { ExternalSourceBadge, GATEWAY_KIND_LABELS, InMesh } from './service-badges.tsx'
 import { ServiceIntentions } from './service-intentions.tsx'
+import { ServiceTraffic } from './service-traffic.tsx'
 import { Topology } from './topology.tsx'
 
 export interface ServiceProps {
@@ -25,14 +26,17 @@ export interface ServiceProps {
 const TABS = {
   instances: 'Instances',
   topology: 'Topology',
+  traffic: 'Traffic',
   routing: 'Routing',
   services: 'Linked services',
   intentions: 'Intentions',
   tags: 'Tags',
 } as const
 type ServiceTab = keyof typeof TABS
-const SERVICE_TABS: readonly ServiceTab[] = ['instances', 'topology', 'routing', 'intentions', 'tags']
-const GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'tags']
+const SERVICE_TABS: readonly ServiceTab[] = ['instances', 'topology', 'traffic', 'routing', 'intentions', 'tags']
+const GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'traffic', 'tags']
+/** Calls through a terminating gateway count as traffic of its linked services. */
+const TERMINATING_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'tags']
 /** A mesh gateway serves every mesh service, so it has no linked services tab. */
 const MESH_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'tags']
 
@@ -47,7 +51,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
   const summary = live.value?.find(({ Name }) => Name === service)
   const tabs = tabsOf(summary?.Kind ?? '')
   // Consul's "upstreams" tab maps to a gateway's linked services, or to a regular service's topology.
-  const wanted = tab === 'upstreams' ? (tabs === GATEWAY_TABS ? 'services' : 'topology') : tab
+  const wanted = tab === 'upstreams' ? (tabs.includes('services') ? 'services' : 'topology') : tab
   const shown = tabs.find((name) => name === wanted) ?? 'instances'
   const hrefOf = (name: ServiceTab) => pathTo(datacenter, 'services', service, name)
   return (
@@ -60,6 +64,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
       />
       {shown === 'instances' && <Instances datacenter={datacenter} service={service} />}
       {shown === 'topology' && <Topology datacenter={datacenter} service={service} live={live} />}
+      {shown === 'traffic' && <ServiceTraffic datacenter={datacenter} service={service} />}
       {shown === 'routing' && <Routing datacenter={datacenter} service={service} />}
       {shown === 'services' && <GatewayServices datacenter={datacenter} gateway={service} />}
       {shown === 'intentions' && <ServiceIntentions datacenter={datacenter} service={service} />}
@@ -70,6 +75,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
 
 function tabsOf(kind: string): readonly ServiceTab[] {
   if (kind === 'mesh-gateway') return MESH_GATEWAY_TABS
+  if (kind === 'terminating-gateway') return TERMINATING_GATEWAY_TABS
   return Object.hasOwn(GATEWAY_KIND_LABELS, kind) ? GATEWAY_TABS : SERVICE_TABS
 }
 

@@ -1,30 +1,36 @@
 /**
- * The topology tab: a service's downstreams and upstreams across all datacenters, with the intention decision for each
- * call.
+ * The topology tab: a service's downstreams and upstreams across all datacenters, with the intention decision and the
+ * traffic of each call.
  */
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { type Decision, type ServicePair, useDecisions, type Verdict } from '../intentions/decisions.ts'
 import { Curves } from '../parts/curves.tsx'
 import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
-import { Notice, QueryResult } from '../parts/parts.tsx'
+import { Loading, Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
+import { CoverageBanner, SilentServices } from '../parts/traffic-coverage.tsx'
+import { figuresText, trafficHealth } from '../parts/traffic-figures.ts'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
+import type { TrafficFigures } from '../server/traffic.ts'
 import { describeCall, EdgeIntention } from './edge-intention.tsx'
+import {
+  coverageAbout,
+  isSameService,
+  type ObservedCalls,
+  type ServiceRef,
+  useObservedCalls,
+} from './observed-calls.ts'
 import { ServiceName } from './service-name.tsx'
-
-/** A service in a specific datacenter. */
-interface ServiceRef {
-  readonly name: string
-  readonly datacenter: string
-}
 
 /** A downstream or upstream of the service that the page shows. */
 interface Neighbour extends ServiceRef {
   readonly namespace?: string | undefined
   readonly health: Health
   readonly pair: ServicePair
+  /** The traffic of the last minute; null if there was some only earlier, and undefined if none was observed. */
+  readonly figures?: TrafficFigures | null | undefined
 }
 
 interface TopologyProps {
@@ -34,38 +40,49 @@ interface TopologyProps {
   readonly live: Live<readonly ServiceSummary[]>
 }
 
-/** Draws the calls defined by the sidecars' registered upstreams. */
+/** Draws the calls that proxies reported in the last hour, and the upstreams that sidecars are registered with. */
 export function Topology({ datacenter, service, live }: TopologyProps) {
+  const observed = useObservedCalls({ name: service, datacenter })
   return (
     <QueryResult
       live={live}
       needs={`service:read on ${service}, and node:read`}
-      isEmpty={(near) => near.length === 0}
-      empty={<NoCalls />}
+      isEmpty={(near) => near.length + observed.callers.length + observed.callees.length === 0}
+      empty={<NoCalls observed={observed} />}
     >
-      {(near) => <Calls datacenter={datacenter} service={service} near={near} />}
+      {(near) => <Calls datacenter={datacenter} service={service} near={near} observed={observed} />}
     </QueryResult>
   )
 }
 
-function NoCalls() {
+function NoCalls({ observed: { isLoading, error } }: { readonly observed: ObservedCalls }) {
+  if (isLoading) return <Loading />
   return (
     <Notice title="No calls through the mesh">
-      <p>Calls appear here once a sidecar proxy registers this service as an upstream.</p>
+      <p>
+        {error === undefined
+          ? 'No proxy reported a call to or from this service in the last hour, and no registered upstream links it to another service.'
+          : 'No registered upstream links this service to another.'}
+      </p>
     </Notice>
   )
 }
 
 interface CallsProps extends Omit<TopologyProps, 'live'> {
   readonly near: readonly ServiceSummary[]
+  readonly observed: ObservedCalls
 }
 
-function Calls({ datacenter, service, near }: CallsProps) {
+/** With more names than this, the page requests all services of a datacenter, so that the URL stays short. */
+const MAX_NAMES_IN_QUERY = 40
+
+function Calls({ datacenter, service, near, observed }: CallsProps) {
   const names = useDatacenters()
   const own = near.find(({ Name }) => Name === service)
-  const called = calleesOf(own?.Calls ?? [], datacenter)
+  const called = distinct([...calleesOf(own?.Calls ?? [], datacenter), ...observed.callees])
   const paths = names.map((name) => {
-    const about = [service, ...called.filter((callee) => callee.datacenter === name).map((callee) => callee.name)]
+    const there = [...called, ...observed.callers].filter((each) => each.datacenter === name).map((each) => each.name)
+    const about = there.length > MAX_NAMES_IN_QUERY ? [] : [...new Set([service, ...there.sort()])]
     return `/v1/internal/summary/services?${new URLSearchParams([['dc', name], ...about.map((each) => ['about', each])])}`
   })
   const lives = useLiveQueries<readonly ServiceSummary[]>(paths, { polls: true })
@@ -73,24 +90,30 @@ function Calls({ datacenter, service, near }: CallsProps) {
     const known = lives[index]?.value ?? (name === datacenter ? near : [])
     return known.map((summary) => ({ datacenter: name, name: summary.Name, summary }))
   })
-  const calling = all.filter(({ summary, datacenter: from }) =>
+  const registered = all.filter(({ summary, datacenter: from }) =>
     calleesOf(summary.Calls, from).some((to) => to.name === service && to.datacenter === datacenter),
   )
-  const neighbour = ({ name, datacenter: where }: ServiceRef, pair: ServicePair): Neighbour => {
-    const found = all.find((each) => each.datacenter === where && each.name === name)
+  const calling = distinct([...registered, ...observed.callers])
+  const neighbour = (ref: ServiceRef, pair: ServicePair, seen: ObservedCalls['callers']): Neighbour => {
+    const found = all.find((each) => isSameService(each, ref))
     return {
-      name,
+      name: ref.name,
       namespace: found?.summary.Namespace,
-      datacenter: where,
+      datacenter: ref.datacenter,
       pair,
+      figures: seen.find((each) => isSameService(each, ref))?.figures,
       health: found === undefined ? 'unknown' : healthOf(found.summary),
     }
   }
   const callers = calling.map((caller) =>
-    neighbour(caller, { source: caller.name, sourceDatacenter: caller.datacenter, destination: service }),
+    neighbour(
+      caller,
+      { source: caller.name, sourceDatacenter: caller.datacenter, destination: service },
+      observed.callers,
+    ),
   )
   const upstreams = called.map((callee) =>
-    neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }),
+    neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }, observed.callees),
   )
   const decide = useDecisions(
     datacenter,
@@ -104,8 +127,9 @@ function Calls({ datacenter, service, near }: CallsProps) {
           {silent.join(', ')} did not respond: callers there are not shown.
         </p>
       )}
+      <CoverageBanner datacenters={observed.coverage.filter((each) => !silent.includes(each.Datacenter))} />
       {callers.length + upstreams.length === 0 ? (
-        <NoCalls />
+        !observed.hasHiddenCalls && <NoCalls observed={observed} />
       ) : (
         <TopologyDiagram
           datacenter={datacenter}
@@ -117,8 +141,17 @@ function Calls({ datacenter, service, near }: CallsProps) {
           decide={decide}
         />
       )}
+      {observed.hasHiddenCalls && <p class="soft">Calls of services that your token may not read are not shown.</p>}
+      {observed.error !== undefined && (
+        <p class="soft said">Failed to load the observed calls: {observed.error.message}</p>
+      )}
+      <SilentServices datacenters={coverageAbout(observed.coverage, [{ name: service, datacenter }, ...calling])} />
     </>
   )
+}
+
+function distinct(services: readonly ServiceRef[]): readonly ServiceRef[] {
+  return services.filter((one, index) => services.findIndex((other) => isSameService(one, other)) === index)
 }
 
 /** An upstream without a datacenter is in the same datacenter as the calling service. */
@@ -234,7 +267,7 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
       <h3>{title}</h3>
       {side.length === 0 && <p class="soft">no service</p>}
       <ul>
-        {side.map(({ name, namespace, datacenter: where, health, pair }) => {
+        {side.map(({ name, namespace, datacenter: where, health, pair, figures }) => {
           const { verdict } = decide(pair)
           return (
             <li key={`${where}/${name}`}>
@@ -242,6 +275,7 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
                 <HealthMark health={health} />
                 <ServiceName name={name} namespace={namespace} />
                 {where !== datacenter && <bdi class="badge">{where}</bdi>}
+                {figures !== undefined && <CallFigures figures={figures} />}
               </a>
               <button
                 type="button"
@@ -256,5 +290,17 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
         })}
       </ul>
     </section>
+  )
+}
+
+const FIGURE_LOOKS: Readonly<Partial<Record<Health, string>>> = { critical: 'wrong', warning: 'doubtful' }
+
+function CallFigures({ figures }: { readonly figures: TrafficFigures | null }) {
+  const text = figures === null ? 'idle' : figuresText(figures)
+  const look = figures && (figures.Denied > 0 ? 'wrong' : FIGURE_LOOKS[trafficHealth(figures)])
+  return (
+    <span class={`figures ${look ?? 'soft'}`} title={`In the last minute: ${text}`}>
+      {text}
+    </span>
   )
 }

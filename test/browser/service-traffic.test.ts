@@ -1,0 +1,133 @@
+/**
+ * Pods in the UI: their Kubernetes names, and their reported calls in the topology, in charts and on the federation map.
+ */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import type { Locator, Page } from 'playwright-core'
+import { eventually } from '../support/eventually.ts'
+import { assertUsable, follow, picture, shows } from './browser.ts'
+import { LocalFederation } from './local-federation.ts'
+
+const SIDECAR = '-sidecar-proxy'
+
+let federation: LocalFederation
+let page: Page
+
+const put = (path: string, body: object) => federation.client.expect('PUT', path, { body })
+
+/** Registers a pod and its sidecar as the controller does. */
+async function registerPod(Datacenter: string, namespace: string, pod: string, service: string, Status = 'passing') {
+  const Node = 'worker-virtual'
+  const ID = `${pod}-${service}`
+  const Meta = { 'pod-name': pod, 'k8s-namespace': namespace, 'external-source': 'kubernetes' }
+  const proxy = { DestinationServiceName: service, DestinationServiceID: ID, Mode: 'transparent' }
+  for (const Service of [
+    { ID, Service: service, Port: 8080, Meta },
+    { ID: ID + SIDECAR, Service: service + SIDECAR, Kind: 'connect-proxy', Port: 20_000, Meta, Proxy: proxy },
+  ]) {
+    const Check = { Node, CheckID: `${namespace}/${Service.ID}`, Name: 'Readiness', ServiceID: Service.ID, Status }
+    const NodeMeta = { 'synthetic-node': 'true' }
+    await put('/v1/catalog/register', { Datacenter, Node, Address: '10.0.0.1', NodeMeta, Service, Check })
+  }
+}
+
+/** Reports calls as a built-in sidecar does, which must be registered with the agent. It has no upstreams. */
+async function report(service: string, Samples: readonly object[]): Promise<void> {
+  const Name = service + SIDECAR
+  const proxy = { DestinationServiceName: service, Mode: 'transparent' }
+  await put('/v1/agent/service/register', { Name, Kind: 'connect-proxy', Port: 20_000, Proxy: proxy })
+  await put(`/v1/internal/proxy-traffic/${Name}`, { Samples })
+}
+
+before(async () => {
+  federation = await LocalFederation.start()
+  await registerPod('dc1', 'shop', 'web-5d9c7-x2x4k', 'shop_web')
+  await registerPod('dc1', 'shop', 'cart-66b4f-8kq2d', 'shop_cart', 'critical')
+  await registerPod('dc1', 'red', 'orders-54955-phggq', 'orders')
+  await registerPod('dc1', 'blue', 'orders-8654f-h4gxl', 'orders')
+  await registerPod('dc2', 'bank', 'payments-7f6d8-m3n9p', 'bank_payments')
+  for (const [source, destination] of [
+    ['mobile', 'shop_web'],
+    ['shop_web', 'orders'],
+    ['shop_web', 'bank_payments'],
+  ] as const) {
+    const query = { source, destination }
+    await federation.client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'allow' } })
+  }
+  const Latency = [
+    { Ms: 4, Count: 540 },
+    { Ms: 2_000, Count: 60 },
+  ]
+  await report('mobile', [{ Peer: 'shop_web', Requests: 600, Errors: 15, Latency }])
+  await report('shop_web', [
+    { Peer: 'orders', Connections: 3, OpenConnections: 3, BytesSent: 90_000, BytesReceived: 600_000 },
+    { Peer: 'bank_payments', PeerDatacenter: 'dc2', Requests: 6_000, Errors: 1_200, Latency },
+    { Peer: 'shop_cart', Denied: 4 },
+  ])
+  page = await federation.open('/ui/')
+})
+after(() => federation?.stop())
+
+const reads = (locator: Locator, expected: readonly RegExp[]) =>
+  eventually(`the page shows ${expected.join(', ')}`, async () => {
+    const texts = await locator.allTextContents()
+    assert.equal(texts.length, expected.length, texts.join('\n'))
+    for (const [index, pattern] of expected.entries()) assert.match(texts[index] ?? '', pattern)
+  })
+
+test('the front page shows the calls between datacenters, and counts an unready pod once', async () => {
+  await reads(page.locator('.map .calls'), [/^\d+ req\/s, (19\.\d|20)% errors$/])
+  await reads(page.getByRole('row', { name: /^Service calls/ }).getByRole('cell'), [/req\/s, .* errors$/, /./])
+  await reads(page.locator('.failures'), [/^1 failing check: shop\/cart in dc1$/])
+  await assertUsable(page, 'the federation map with traffic')
+})
+
+test('the topology of a pod without upstreams shows its observed calls in all datacenters', async () => {
+  await follow(page, '/ui/dc1/services/shop_web/topology')
+  const side = (name: string) => page.getByRole('region', { name, exact: true }).getByRole('listitem')
+  await reads(side('Called by'), [/mobile\d+ req\/s, 2\.5% errorsallowed$/])
+  await reads(side('Calls'), [
+    /shop\/cart4 denieddenied$/,
+    /bank\/paymentsdc2\d+ req\/s, 20% errorsallowed$/,
+    /orders3 connallowed$/,
+  ])
+  await picture(page, 'service-calls')
+  await assertUsable(page, 'the topology with observed calls')
+})
+
+test('a service has charts of rate, errors and latency, or of connections for TCP', async () => {
+  await page.getByRole('navigation', { name: 'Service details' }).getByRole('link', { name: 'Traffic' }).click()
+  const received = page.getByRole('region', { name: 'Calls received' })
+  await reads(received.locator('dd'), [/ req\/s$/, /^2\.5%$/, /^(3\.9|4\.[01]) ms$/, /^(1\.9|2\.[01]) s$/, / s$/])
+  await received.getByRole('img', { name: /^Errors from .* at most 2\.5%$/ }).waitFor()
+  const made = page.getByRole('region', { name: 'Calls made' })
+  await reads(made.getByRole('rowheader'), [/^bank\/payments dc2$/, /^shop\/cart/, /^orders/])
+  await assertUsable(page, 'the traffic of a service')
+
+  // The first step is from before the servers started, so its rate is unknown rather than 0.
+  await received.getByRole('img', { name: /^Rate/ }).hover({ position: { x: 2, y: 20 } })
+  await reads(received.locator('dd').first(), [/^–$/])
+
+  await page.emulateMedia({ colorScheme: 'dark' })
+  await page.setViewportSize({ width: 390, height: 844 })
+  await made.getByRole('link', { name: 'orders' }).click()
+  await reads(page.locator('.chart h3'), [/New connections/, /Open connections/, /Throughput/])
+  await assertUsable(page, 'TCP traffic on a phone')
+  await follow(page, '/ui/dc1/services/consul/traffic?window=1h')
+  await shows(page, 'No calls in the last hour')
+})
+
+test('pods and nodes have the names that kubectl knows, and sidecars are not counted', async () => {
+  await follow(page, '/ui/dc1/services/orders')
+  await reads(page.locator('.rows a'), [/blue\/orders-8654f-h4gxlon worker10/, /red\/orders-54955-phggqon worker10/])
+  await page.getByRole('link', { name: 'red/orders' }).click()
+  await page.getByRole('heading', { name: 'orders-54955-phggq', exact: true }).waitFor()
+  await shows(page, 'Pod in namespace red on worker')
+  await follow(page, '/ui/dc1/nodes?search=worker')
+  await reads(page.locator('.rows a'), [/workerKubernetes.*1 failing check4 instances$/])
+  await page.locator('.rows a').click()
+  await page.getByRole('link', { name: /^Service instances ?4$/ }).click()
+  await page.getByRole('list', { name: 'Sidecar proxies on this node' }).getByText('web-5d9c7-x2x4k').waitFor()
+  await assertUsable(page, 'the pods of a node')
+  assert.deepEqual(federation.browser.errors, [])
+})

@@ -1,0 +1,89 @@
+/**
+ * The callers and callees of one service, as its own and other proxies reported them.
+ */
+import { isSameName } from '../intentions/intention.ts'
+import type { RequestError } from '../server/request.ts'
+import { type TrafficCoverage, type TrafficFigures, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+
+/** A service in a specific datacenter. */
+export interface ServiceRef {
+  readonly name: string
+  readonly datacenter: string
+}
+
+/** A caller or callee with the figures of its calls. The name is empty for services that the token may not read. */
+export interface Peer extends ServiceRef {
+  readonly figures: TrafficFigures
+}
+
+/** Compares as the catalog does, which ignores the case of service names. */
+export function isSameService(one: ServiceRef, other: ServiceRef): boolean {
+  return one.datacenter === other.datacenter && isSameName(one.name, other.name)
+}
+
+/** Splits a summary's edges into the callers and the callees of a service. */
+export function peersOf(
+  summary: TrafficSummary | undefined,
+  service: ServiceRef,
+): { readonly callers: readonly Peer[]; readonly callees: readonly Peer[] } {
+  const edges = (summary?.Edges ?? []).map((edge) => ({
+    from: { name: edge.Source, datacenter: edge.SourceDatacenter, figures: edge.Figures },
+    to: { name: edge.Destination, datacenter: edge.DestinationDatacenter, figures: edge.Figures },
+  }))
+  return {
+    callers: edges.filter(({ to }) => isSameService(to, service)).map(({ from }) => from),
+    callees: edges.filter(({ from }) => isSameService(from, service)).map(({ to }) => to),
+  }
+}
+
+/** Narrows the silent services to these, since a service's page is no place to list those of the whole federation. */
+export function coverageAbout(
+  coverage: readonly TrafficCoverage[],
+  services: readonly ServiceRef[],
+): readonly TrafficCoverage[] {
+  return coverage.map((each) => ({
+    ...each,
+    SilentServices: (each.SilentServices ?? []).filter((name) =>
+      services.some((service) => isSameService(service, { name, datacenter: each.Datacenter })),
+    ),
+  }))
+}
+
+/** A peer of the last hour with its figures of the last minute, which are null if it has been idle since. */
+interface RecentPeer extends ServiceRef {
+  readonly figures: TrafficFigures | null | undefined
+}
+
+/** The calls of a service in the last hour. */
+export interface ObservedCalls {
+  readonly callers: readonly RecentPeer[]
+  readonly callees: readonly RecentPeer[]
+  /** Whether there were calls of services that the token may not read. */
+  readonly hasHiddenCalls: boolean
+  readonly coverage: readonly TrafficCoverage[]
+  readonly isLoading: boolean
+  readonly error: RequestError | undefined
+}
+
+/** Watches a service's calls. It looks back an hour, so that a rare caller does not come and go. */
+export function useObservedCalls(service: ServiceRef): ObservedCalls {
+  const query = { service: service.name, datacenter: service.datacenter }
+  const [hour, minute] = [useTraffic({ ...query, window: '1h' }), useTraffic({ ...query, window: '1m' })]
+  const [all, recent] = [peersOf(hour.value, service), peersOf(minute.value, service)]
+  const isCurrent = minute.value !== undefined && minute.error === undefined
+  const withRecentFigures = (side: 'callers' | 'callees') =>
+    all[side]
+      .filter(({ name }) => name !== '')
+      .map((peer) => ({
+        ...peer,
+        figures: isCurrent ? (recent[side].find((each) => isSameService(each, peer))?.figures ?? null) : undefined,
+      }))
+  return {
+    callers: withRecentFigures('callers'),
+    callees: withRecentFigures('callees'),
+    hasHiddenCalls: [...all.callers, ...all.callees].some(({ name }) => name === ''),
+    coverage: hour.value?.Datacenters ?? [],
+    isLoading: hour.value === undefined && hour.error === undefined,
+    error: hour.error,
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * The charts of the calls that a service received or made: rate, errors and latency, or connections and bytes for TCP.
+ */
+import { type ChartLine, LineChart } from '../parts/line-chart.tsx'
+import {
+  amountText,
+  errorShare,
+  latencyText,
+  NO_FIGURE,
+  percentText,
+  requestRateText,
+} from '../parts/traffic-figures.ts'
+import { rateText } from '../parts/units.tsx'
+import type { TrafficFigures, TrafficStep } from '../server/traffic.ts'
+
+interface TrafficChartsProps {
+  readonly steps: readonly TrafficStep[]
+  /** The figures of the whole period. */
+  readonly total: TrafficFigures
+  /** When collection began. Earlier steps are unknown rather than idle, so they are left blank. */
+  readonly sinceMs: number
+}
+
+type Reading = (figures: TrafficFigures, seconds: number) => number | null
+
+const orNoFigure = (format: (value: number) => string) => (value: number | null) =>
+  value === null ? NO_FIGURE : format(value)
+
+/** Shows the request charts if there were requests, and otherwise those of TCP traffic. */
+export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
+  const seconds = Math.max(1, ((steps.at(-1)?.EndMs ?? 0) - (steps[0]?.StartMs ?? 0)) / 1_000)
+  const line = (name: string, look: ChartLine['look'], read: Reading): ChartLine => ({
+    name,
+    look,
+    values: steps.map(({ StartMs, EndMs, Figures }) =>
+      EndMs <= sinceMs ? null : read(Figures, (EndMs - StartMs) / 1_000),
+    ),
+    overall: read(total, seconds),
+  })
+  const ifDenied = (read: Reading) => (total.Denied > 0 ? [line('denied', 'refused', read)] : [])
+  if (total.Requests === 0) {
+    const opened: Reading = ({ Connections }, length) => Connections / length
+    const failed: Reading = ({ FailedConnections }, length) => FailedConnections / length
+    return (
+      <div class="charts">
+        <LineChart
+          title="New connections"
+          steps={steps}
+          lines={[
+            line('all', 'main', opened),
+            line('failed', 'bad', failed),
+            ...ifDenied(({ Denied }, length) => Denied / length),
+          ]}
+          format={orNoFigure((value) => `${amountText(value)}/s`)}
+          emptyTop={1}
+        />
+        <LineChart
+          title="Open connections"
+          steps={steps}
+          lines={[line('open', 'main', ({ OpenConnections }) => OpenConnections)]}
+          format={orNoFigure(amountText)}
+          emptyTop={1}
+        />
+        <LineChart
+          title="Throughput"
+          steps={steps}
+          lines={[
+            line('to callee', 'main', ({ BytesSent }, length) => BytesSent / length),
+            line('to caller', 'second', ({ BytesReceived }, length) => BytesReceived / length),
+          ]}
+          format={orNoFigure(rateText)}
+          emptyTop={1_000}
+        />
+      </div>
+    )
+  }
+  return (
+    <div class="charts">
+      <LineChart
+        title="Rate"
+        steps={steps}
+        lines={[line('requests', 'main', ({ RequestsPerSecond }) => RequestsPerSecond)]}
+        format={orNoFigure(requestRateText)}
+        emptyTop={1}
+      />
+      <LineChart
+        title="Errors"
+        steps={steps}
+        lines={[
+          line('5xx or no response', 'bad', (figures) => (figures.Requests === 0 ? null : errorShare(figures))),
+          ...ifDenied(({ Denied, Requests }) => (Denied + Requests === 0 ? null : Denied / Math.max(Denied, Requests))),
+        ]}
+        format={percentText}
+        emptyTop={0.01}
+      />
+      <LineChart
+        title="Latency"
+        steps={steps}
+        lines={[
+          line('p50', 'main', ({ P50Ms }) => P50Ms),
+          line('p95', 'second', ({ P95Ms }) => P95Ms),
+          line('p99', 'third', ({ P99Ms }) => P99Ms),
+        ]}
+        format={latencyText}
+        emptyTop={1}
+      />
+    </div>
+  )
+}
