@@ -1,6 +1,6 @@
 /**
  * What traffic reports cost a server. Each simulated Envoy is a service of its own with ten busy upstreams, and sends a
- * shrunk report every five seconds. Its connection exists before the measurement, as that of its xDS stream would.
+ * report of about 80 kB every five seconds. Its connection exists before the measurement, as that of its xDS stream would.
  */
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
@@ -17,7 +17,11 @@ const BATCH = 50
 /** Reports are spread over the interval in this many groups. */
 const TICKS = 500
 const NODE = 'apps'
+/** Statistics that the server skips. Envoy sends about 40 for each upstream, and 10 kB that belong to none. */
+const unwanted = (count: number) =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`upstream_other_statistic_${at}_total`, 1]))
 const BUSY = {
+  ...unwanted(40),
   ...{ upstream_rq_completed: 500, upstream_rq_total: 500, upstream_rq_5xx: 3, upstream_cx_active: 4 },
   ...{ upstream_cx_tx_bytes_total: 120_000, upstream_cx_rx_bytes_total: 900_000 },
   upstream_rq_time: { count: 500, times: [1, 3, 6, 12, 25, 40, 95, 130, 240, 260] },
@@ -65,7 +69,7 @@ export async function serverCost(proxies: number, intervals = 8): Promise<{ perc
       const call = new GrpcTestCall(session, METRICS_PATH, undefined)
       call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
       const clusters = numbers(UPSTREAMS).map((each) => [clusterOf(`s${(at + each + 1) % proxies}`), BUSY])
-      return { call, report: framed(metricsReport(Object.fromEntries(clusters))) }
+      return { call, report: framed(metricsReport({ ...Object.fromEntries(clusters), local_app: unwanted(120) })) }
     })
     const report = async () => {
       const beginMs = performance.now()

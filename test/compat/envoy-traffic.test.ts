@@ -12,7 +12,7 @@ import { HttpClient } from '#client'
 import { ACLToken, IssuedCert, ProxyDefaults } from '#codec'
 import { freePorts } from '#local'
 import { figuresOf, mergeTallies, windowBounds } from '#traffic'
-import { buildBootstrap, loadXdsHandlers } from '#xds'
+import { buildBootstrap } from '#xds'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -119,8 +119,6 @@ async function startCaller(
 }
 
 test('Envoys report their calls', { concurrency: true }, async (context) => {
-  const { EnvoyCollector } = await loadXdsHandlers()
-  const received = context.mock.method(EnvoyCollector.prototype, 'receive').mock
   const mesh = await startMesh(context)
   const run = async (each: TestContext, service: string, binary: string) => {
     const { program, admin, api, shop, db, gone } = await startCaller(each, mesh, service, binary)
@@ -141,12 +139,11 @@ test('Envoys report their calls', { concurrency: true }, async (context) => {
     })
     const stats = (await admin.expect('GET', '/stats')).body.toString()
     assert.match(stats, /^cluster\.api\..*\.consul\.upstream_rq_total: 100$/m, "Envoy's own statistics stay cumulative")
-    assert.doesNotMatch(program.output, /lua|metrics/i)
+    assert.doesNotMatch(program.output, /metrics/i)
+    assert.deepEqual(await program.stop(), { code: 0, signal: null })
   }
   await Promise.all([
     context.test('with the newest Envoy', (each) => run(each, 'web', ENVOY)),
     context.test('with the oldest Envoy', (each) => run(each, 'old', OLD_ENVOY)),
   ])
-  const largest = Math.max(...received.calls.map(({ arguments: [message] }) => message.length))
-  assert.ok(largest < 8_000, `a report of ${largest} bytes was not shrunk`)
 })

@@ -34,8 +34,7 @@ test('reports of Envoys', async (context) => {
   }
   const tokenFor = (ServiceName: string) =>
     client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: { ServiceIdentities: [{ ServiceName }] } })
-  const open = (token: string, headers = {}) =>
-    new GrpcTestCall(session, METRICS_PATH, undefined, { 'x-consul-token': token, ...headers })
+  const open = (token: string) => new GrpcTestCall(session, METRICS_PATH, undefined, { 'x-consul-token': token })
   const callOf = (caller: string, callee: string) =>
     metricsReport({ [clusterOf(callee)]: { upstream_cx_total: 1 } }, { id: `${caller}-proxy`, node: 'n1' })
   const reports = context.mock.method(agent.core.traffic!, 'report').mock
@@ -106,17 +105,9 @@ test('reports of Envoys', async (context) => {
     assert.deepEqual(callersOf('broken'), [])
     assert.match((await refusal(web, metricsReport({}))).text, /no node ID/)
     const huge = open(web)
-    huge.stream.write(Buffer.from([0, 0, 0x20, 0, 0]))
-    assert.match((await huge.end()).text, /above the limit of 1048576 bytes/)
+    huge.stream.write(Buffer.from([0, 0, 0x80, 0, 0]))
+    assert.match((await huge.end()).text, /above the limit of 4194304 bytes/)
     const empty = Array.from({ length: 3_000 }, () => Buffer.alloc(0))
     assert.match((await refusal(web, callOf('web', 'flooded'), ...empty)).text, /too fast/)
-  })
-
-  await context.test('a stream with a content length ends after one report', async () => {
-    const report = callOf('web', 'single')
-    const call = open(web, { 'content-length': String(5 + report.length) })
-    call.send(report)
-    assert.equal((await call.end()).status, '0')
-    assert.deepEqual(callersOf('single'), ['web'])
   })
 })

@@ -139,12 +139,12 @@ test('traffic reports add one sink, and leave the statistics and the xDS stream 
   const on = buildBootstrap({ ...FRONT, config })
   const off = buildBootstrap({ ...FRONT, config: { ...config, envoy_traffic_reports: 'false' } })
   assert.deepEqual(
-    [plain(on)['stats_sinks'], off.stats_sinks].map((sinks) => (sinks as Json[])?.length),
+    [on.stats_sinks, off.stats_sinks].map((sinks) => sinks?.length),
     [1, undefined],
   )
   for (const field of ['stats_config', 'stats_flush_interval', 'dynamic_resources'] as const)
     assert.deepEqual(on[field], off[field])
-  assert.doesNotMatch(JSON.stringify(off), /lua|hanse_reports/)
+  assert.doesNotMatch(JSON.stringify(off), /header_mutation|hanse_reports/)
   assert.throws(
     () => buildBootstrap({ ...FRONT, config: { envoy_traffic_reports: 'no' } }),
     /envoy_traffic_reports.*expected true or false/,

@@ -26,7 +26,7 @@ import {
 } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { extractedStatsTags, fastStatsTags, fixedStatsTags } from './stats-tags.ts'
-import { type Credentials, SERVER_IDLE_TIMEOUT, trafficFilter, trafficSink } from './traffic-reports.ts'
+import { type Credentials, credentialsFilter, trafficSink } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -265,13 +265,15 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
     server: { at, tls },
     login,
   } = options
-  const filters = [...(login ? [loginFilter(login)] : []), ...(reports ? [trafficFilter(credentialsOf(options))] : [])]
-  const idle = reports ? { common_http_protocol_options: { idle_timeout: SERVER_IDLE_TIMEOUT } } : {}
+  const filters = [
+    ...(login ? [loginFilter(login)] : []),
+    ...(reports ? [credentialsFilter(credentialsOf(options))] : []),
+  ]
   return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...(filters.length > 0 ? http2WithFilters(filters, idle) : HTTP2),
+    ...(filters.length > 0 ? http2WithFilters(filters) : HTTP2),
     ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
   })
 }

@@ -1,6 +1,6 @@
 /**
  * Reads the cluster statistics from a message of Envoy's metrics service. The parser is hand-written, because a server
- * reads hundreds of messages a second, and most of a message that Envoy has not shrunk can be skipped.
+ * reads hundreds of messages a second, and most of each message can be skipped.
  *
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
@@ -24,8 +24,18 @@ const MAX_NAME_BYTES = 1_024
 /** More than a proxy can count in one interval. */
 const MAX_VALUE = 2 ** 40
 
-const STATS: ReadonlyMap<string, Stat> = new Map(Object.entries(REPORTED_STATS))
 const PREFIX = 'cluster.'
+/**
+ * How the names of the wanted statistics end. A trust domain ends in "consul", which also excludes the copies that
+ * Envoy keeps under `<cluster>.retry`, `.external` and others.
+ */
+const ENDINGS = Object.entries(REPORTED_STATS).map(([name, stat]) => ({
+  stat,
+  bytes: Buffer.from(`.consul.${name}`),
+  nameBytes: name.length,
+}))
+/** ENDINGS by their last byte. */
+const ENDINGS_BY_BYTE = Array.from({ length: 256 }, (_, byte) => ENDINGS.filter(({ bytes }) => bytes.at(-1) === byte))
 
 /** Protobuf tags: the field number, shifted, and the wire type. */
 const TAG = {
@@ -72,12 +82,22 @@ class Cursor {
     return this.#view.getFloat64(this.at - 8, true)
   }
 
-  /** Reads a name; empty if it is too long. */
-  name(end: number): string {
+  /** Reads a name. Only a wanted one is decoded, because that costs more than all else. */
+  wantedName(end: number): { readonly stat: Stat; readonly cluster: string } | undefined {
     const stop = this.span(end)
     const start = this.at
+    const name = this.#bytes
     this.at = stop
-    return stop - start > MAX_NAME_BYTES ? '' : this.#bytes.toString('utf8', start, stop)
+    if (stop === start || stop - start > MAX_NAME_BYTES) return undefined
+    for (const { stat, bytes, nameBytes } of ENDINGS_BY_BYTE[name[stop - 1]!]!) {
+      const from = stop - bytes.length
+      let at = from < start ? 0 : bytes.length
+      while (at > 0 && name[from + at - 1] === bytes[at - 1]) at--
+      if (at > 0 || from < start) continue
+      const text = name.toString('utf8', start, stop - nameBytes - 1)
+      return text.startsWith(PREFIX) ? { stat, cluster: text.slice(PREFIX.length) } : undefined
+    }
+    return undefined
   }
 
   skip(tag: number, end: number): void {
@@ -127,15 +147,12 @@ export function readMetricsReport(message: Buffer): Map<string, ClusterStats> {
 
 /** Envoy writes the name first, so the rest of an unwanted statistic is not even read. */
 function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>): void {
-  const name = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.name(end) : ''
-  const dot = name.lastIndexOf('.')
-  // Envoy repeats some statistics under `<cluster>.retry`, `.external` and others. A trust domain ends in "consul".
-  const stat = name.startsWith(PREFIX) && name.endsWith('.consul', dot) ? STATS.get(name.slice(dot + 1)) : undefined
-  if (stat === undefined) {
+  const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
+  if (wanted === undefined) {
     cursor.at = end
     return
   }
-  const cluster = name.slice(PREFIX.length, dot)
+  const { stat, cluster } = wanted
   let stats = clusters.get(cluster)
   if (stats === undefined) {
     if (clusters.size >= MAX_REPORT_CLUSTERS) throw new Error(`it has more than ${MAX_REPORT_CLUSTERS} clusters`)

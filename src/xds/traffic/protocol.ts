@@ -7,7 +7,7 @@ export const METRICS_PATH = '/envoy.service.metrics.v3.MetricsService/StreamMetr
 /** The gRPC method of Envoy's access log service. */
 export const ACCESS_LOG_PATH = '/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs'
 
-/** The bootstrap's cluster for the Hanse servers. In a reporting Envoy, it authenticates calls of ACCESS_LOG_PATH. */
+/** The bootstrap's cluster for the Hanse servers. In a reporting Envoy, it authenticates every call. */
 export const XDS_SERVER_CLUSTER = 'local_agent'
 /** The key in Envoy's node metadata that is "true" if the bootstrap reports traffic. */
 export const REPORTS_METADATA_KEY = 'hanse_reports'
@@ -17,8 +17,8 @@ export const CEL_FILTER = 'envoy.access_loggers.extension_filters.cel'
 /** An Envoy that was built without one of these would reject every listener that logs denials. */
 export const DENIAL_LOG_EXTENSIONS = [CEL_FILTER, 'envoy.access_loggers.http_grpc', 'envoy.access_loggers.tcp_grpc']
 
-/** The most bytes in one message. That is enough for about 800 upstreams that were all called in one interval. */
-export const MAX_REPORT_BYTES = 1024 * 1024
+/** The most bytes in one message. Envoy sends about 7 kB for each upstream that it has called, and less for others. */
+export const MAX_REPORT_BYTES = 4 * 1024 * 1024
 
 /** The cluster statistics that a report needs, and the names under which the server keeps them. */
 export const REPORTED_STATS = {

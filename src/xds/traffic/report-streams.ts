@@ -16,14 +16,14 @@ import type { LoginRenewal } from '../login-renewal.ts'
 import { MAX_REPORT_BYTES } from './protocol.ts'
 
 /** The memory of all messages that are still arriving. */
-const BUDGET: BudgetLimits = { totalBytes: 32 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
+const BUDGET: BudgetLimits = { totalBytes: 16 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
 /** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
-const RATE = { bytesPerMs: 512, burstBytes: 4 * MAX_REPORT_BYTES, floorBytes: 8_000 }
+const RATE = { bytesPerMs: 1_024, burstBytes: 2 * MAX_REPORT_BYTES, floorBytes: 16_000 }
 /**
- * Reports leave several times their size in garbage. V8 would collect it only when its young generation is full, and
+ * V8 would collect the garbage of reports only when its young generation is full, and
  * let that grow to 100 MB.
  */
-const COLLECT_AFTER_BYTES = 1024 * 1024
+const COLLECT_AFTER_BYTES = 4 * 1024 * 1024
 
 /** A registered proxy, as of the message that it has just sent. */
 export interface ReportingProxy {
@@ -115,8 +115,7 @@ export class ReportStreams {
     return this.#deliver(stream, message, rights)
   }
 
-  /** @returns whether the stream goes on */
-  #deliver(stream: Stream, message: Buffer, rights: AclPermissions): boolean {
+  #deliver(stream: Stream, message: Buffer, rights: AclPermissions): true {
     const { call } = stream
     stream.release()
     stream.envoy ??= decoded(() => readNode(fieldOf(fieldOf(message, 1), 1)))
@@ -130,9 +129,7 @@ export class ReportStreams {
       decoded(() => stream.handle(message, { node, service, rights, token: call.metadata(TOKEN_METADATA_KEY) }))
     }
     this.#onHandled(message.length)
-    // When Envoy's filter shrinks a message while the request's headers still wait for a connection, Envoy adds that
-    // message's length to them. HTTP/2 then allows no second message, so the stream must end before one is lost.
-    return call.metadata('content-length') === ''
+    return true
   }
 
   #rightsOf(call: GrpcCall): AclPermissions | Promise<AclPermissions> {
