@@ -41,7 +41,7 @@ test('-bootstrap prints the settings of the registered sidecar, with the xDS por
   assert.deepEqual(node, {
     cluster: 'web',
     id: 'web-sidecar-proxy',
-    metadata: { namespace: 'default', partition: 'default' },
+    metadata: { namespace: 'default', partition: 'default', hanse_reports: 'true' },
   })
   for (const part of ['"port_value": 8502', '"value": "secret"', '"tag_name": "a"'])
     assert.ok(ran.stdout.includes(part))
@@ -53,7 +53,12 @@ test('a proxy on another node is read from the catalog', async () => {
   const ran = await bootstrap(['-sidecar-for', 'web', '-node-name', 'k8s-1'], answers)
   const { node } = printed(ran)
   assert.equal(node.id, 'web-sidecar-proxy')
-  assert.deepEqual(node.metadata, { node_name: 'k8s-1', namespace: 'default', partition: 'default' })
+  assert.deepEqual(node.metadata, {
+    node_name: 'k8s-1',
+    namespace: 'default',
+    partition: 'default',
+    hanse_reports: 'true',
+  })
   assert.match(ran.stdout, /"dc2"/)
   const none = await bootstrap(['-proxy-id', 'other', '-node-name', 'k8s-1'], answers)
   assert.match(none.stderr, /^No proxy "other" is registered on node "k8s-1"/)
