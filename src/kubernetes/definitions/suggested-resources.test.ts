@@ -167,3 +167,11 @@ test('a command in a server pod gets its arguments as they are, and its failure 
   cluster.exec = async () => 'no'
   await assert.rejects(runInServer(['traffic'], undefined, cluster), /Failed to run "hanse traffic" in pod server/)
 })
+
+test('text with Unicode line breaks or invisible characters stays one visible scalar', () => {
+  const description = 'x\u2028kind:\u2028 Other\u2029\u0085\u009b\u202e\u{e0041}\t\n'
+  const resource = { metadata: { name: 'api' }, spec: { sources: [{ name: 'a\u2028b', description }] } }
+  const yaml = resourcesYaml([resource])
+  assert.match(yaml, /^[ -~\n]+$/)
+  assert.deepEqual(parseAllDocuments(yaml, { version: '1.1' })[0]?.toJS(), resource)
+})

@@ -2,7 +2,7 @@
  * Turns suggested intentions into ServiceIntentions resources for one cluster: the inverse of desired-entries.ts. No I/O.
  */
 import { createHash } from 'node:crypto'
-import { stringify } from 'yaml'
+import { Document, visit } from 'yaml'
 import { DEFAULT_NAMESPACE, foldCase, qualifiedName, splitQualifiedName, wildcardNamespace } from '#base'
 import { JwtRequirement, type KubernetesService, type ServiceIntentions, SourceIntention } from '#codec'
 import { ALIAS_SOURCE_DESCRIPTION, type SuggestedEntry } from '#mesh'
@@ -236,6 +236,27 @@ export function suggestedResources(entries: readonly SuggestedEntry[], cluster: 
   return { resources: entries.flatMap((entry) => writer.resourcesFor(entry)), warnings: writer.warnings }
 }
 
+/**
+ * Characters that a reviewer cannot see, and that the YAML library leaves unescaped. kubectl takes U+0085, U+2028 and
+ * U+2029 for line breaks, so a name or a description could add fields to the resource.
+ */
+const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\ufffe\uffff]/gu
+
+function yamlEscape(character: string): string {
+  const hex = (character.codePointAt(0) ?? 0).toString(16)
+  return hex.length > 4 ? `\\U${hex.padStart(8, '0')}` : `\\u${hex.padStart(4, '0')}`
+}
+
+function resourceYaml(resource: CustomObject): string {
+  const document = new Document(resource, { version: '1.1', aliasDuplicateObjects: false })
+  visit(document, {
+    Scalar(_, scalar) {
+      // Only double-quoted text has escapes.
+      if (typeof scalar.value === 'string' && scalar.value.search(INVISIBLE) >= 0) scalar.type = 'QUOTE_DOUBLE'
+    },
+  })
+  return document.toString({ lineWidth: 0, doubleQuotedAsJSON: true }).replace(INVISIBLE, yamlEscape)
+}
+
 /** Renders resources for kubectl, which reads YAML 1.1 and would take a service named `no` for a boolean. */
-export const resourcesYaml = (resources: readonly CustomObject[]): string =>
-  resources.map((each) => stringify(each, { version: '1.1', aliasDuplicateObjects: false, lineWidth: 0 })).join('---\n')
+export const resourcesYaml = (resources: readonly CustomObject[]): string => resources.map(resourceYaml).join('---\n')
