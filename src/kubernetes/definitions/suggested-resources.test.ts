@@ -175,3 +175,32 @@ test('text with Unicode line breaks or invisible characters stays one visible sc
   assert.match(yaml, /^[ -~\n]+$/)
   assert.deepEqual(parseAllDocuments(yaml, { version: '1.1' })[0]?.toJS(), resource)
 })
+
+test('a resource that differs from the stored entry is left alone', () => {
+  const spec = { destination: { name: 'api' }, sources: [{ name: 'cart', action: 'deny' }] }
+  const known = { naming: QUALIFIED, objects: [{ ...EXISTING, spec }] }
+  const outdated = stored(EXISTING, QUALIFIED)
+  for (const entries of [[], [outdated], [{ ...outdated, Meta: null }]]) {
+    const { keys, warnings } = resourcesFor(['shop_cart>shop_api'], QUALIFIED, { entries, known })
+    assert.deepEqual(keys, [])
+    assert.match(warnings.join(), /omits .*shop\/api-callers/)
+  }
+})
+
+test("the output does not silently replace another destination's resource", () => {
+  const own = stored(EXISTING, QUALIFIED)
+  const entries = [own, { ...own, Name: 'blog_db' }]
+  for (const known of [undefined, { naming: QUALIFIED, objects: [EXISTING] }])
+    assert.deepEqual(resourcesFor(['shop_cart>blog_db'], QUALIFIED, { entries, known }).keys, ['consul/blog-db'])
+  const flat = resourcesFor(['web>api-callers'], FLAT_NAMING, {
+    entries: [stored(EXISTING, FLAT_NAMING)],
+    services: [service('shop', 'api-callers')],
+  })
+  assert.match(flat.warnings.join(), /the new shop\/api-callers may replace one/)
+})
+
+test("a reported name does not turn into that of the chart's gateway", () => {
+  const calls = ['consul_ingress-gateway>shop_api', 'web>consul_ingress-gateway']
+  for (const known of [undefined, { naming: QUALIFIED, objects: [] }])
+    assert.equal(resourcesFor(calls, QUALIFIED, { services: [service('shop', 'shop_api')], known }).keys.length, 2)
+})

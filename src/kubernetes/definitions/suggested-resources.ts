@@ -81,6 +81,17 @@ function usesQualifiedNames({ known, entries, services, datacenter }: TargetClus
   )
 }
 
+/** Returns text that is equal for two entries if they give the same sources the same action and number of permissions. */
+const rulesOf = (entry: ServiceIntentions | undefined): string =>
+  (entry?.Sources ?? [])
+    .flatMap((each) =>
+      each
+        ? foldCase(JSON.stringify([each.Name, each.Datacenter, each.Peer, each.Action, each.Permissions?.length ?? 0]))
+        : [],
+    )
+    .sort()
+    .join()
+
 class ResourceWriter {
   readonly warnings: string[] = []
   readonly #cluster: TargetCluster
@@ -89,11 +100,17 @@ class ResourceWriter {
   readonly #objects = new Map<string, CustomObject>()
   /** The `namespace/name` of every resource, existing or suggested. */
   readonly #taken: Set<string>
+  /** The entries that this cluster's resources manage. */
+  readonly #ownEntries: readonly ServiceIntentions[]
+  /** With flat names, an entry does not record its resource. */
+  readonly #hasUnnamedResources: boolean
 
   constructor(cluster: TargetCluster) {
     const { known, entries, datacenter } = cluster
     this.#cluster = cluster
     this.#isQualified = usesQualifiedNames(cluster)
+    this.#ownEntries = entries.filter((entry) => managingDatacenter(entry, datacenter) === datacenter)
+    this.#hasUnnamedResources = this.#ownEntries.some(({ Meta }) => Meta?.[RESOURCE_META] === undefined)
     const objects = known?.objects ?? []
     const age = ({ metadata }: CustomObject) => metadata.creationTimestamp ?? ''
     for (const object of objects.toSorted((a, b) => age(b).localeCompare(age(a)))) {
@@ -120,17 +137,33 @@ class ResourceWriter {
     const existing = this.#objects.get(foldCase(entry.Name))
     if (known && existing && (owner !== undefined || before === undefined))
       return this.#amended(existing, suggested, known.naming)
-    const [namespace, name] =
-      (existing ? resourceKey({ object: existing }) : before?.Meta?.[RESOURCE_META])?.split('/') ?? []
+    if (existing) {
+      this.warnings.push(
+        `the output omits ${entry.Name}, whose resource ${resourceKey({ object: existing })} has not taken over the entry that was written through the API: merge the two first`,
+      )
+      return []
+    }
+    const [namespace, name] = (owner === undefined || known ? undefined : this.#recordedKey(before))?.split('/') ?? []
     const place = namespace && name ? { name, namespace } : this.#newPlace(entry.Name)
     if (owner !== undefined && !name && !known) {
       this.warnings.push(
         `the servers do not know the name of the existing ServiceIntentions resource for ${entry.Name}; the output assumes ${place.namespace}/${place.name}: pass -context to look it up`,
       )
+    } else if (!name && !known && this.#hasUnnamedResources) {
+      this.warnings.push(
+        `the servers do not know the names of the existing ServiceIntentions resources, so the new ${place.namespace}/${place.name} may replace one: pass -context to look them up`,
+      )
     }
     // The controller does not overwrite an entry that was written through the API, unless the resource adopts it.
     const adoption = before && owner === undefined ? { annotations: { [MIGRATE_ANNOTATION]: 'true' } } : {}
     return [resourceOf({ ...place, ...adoption }, this.#specOf(entry, place.namespace))]
+  }
+
+  /** Whoever may write an entry can set its Meta, so a resource that another entry also names is not trusted. */
+  #recordedKey(entry: ServiceIntentions | undefined): string | undefined {
+    const key = entry?.Meta?.[RESOURCE_META]
+    if (key === undefined || !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(key)) return undefined
+    return this.#ownEntries.filter(({ Meta }) => Meta?.[RESOURCE_META] === key).length === 1 ? key : undefined
   }
 
   #reference(qualified: string): { readonly name: string; readonly namespace: string } {
@@ -139,8 +172,11 @@ class ResourceWriter {
     const namespace = wildcardNamespace(qualified)
     const split = splitQualifiedName(qualified)
     if (namespace !== undefined) return { name: '*', namespace }
+    const { known, releaseNamespace } = this.#cluster
+    // In the release's namespace, the name of one of the chart's gateways would denote that gateway.
+    const mayBeGateway = split.namespace === releaseNamespace && (!known || isReservedName(split.name, known.naming))
     // The controller lowers the case of a namespace, and a certificate has the name as it was registered.
-    return qualifiedName(split.namespace.toLowerCase(), split.name) === qualified
+    return !mayBeGateway && qualifiedName(split.namespace.toLowerCase(), split.name) === qualified
       ? split
       : { name: qualified, namespace: DEFAULT_NAMESPACE }
   }
@@ -189,13 +225,21 @@ class ResourceWriter {
   }
 
   /** Keeps the resource as its author wrote it. `kubectl apply` would remove labels and annotations that are left out. */
-  #amended(object: CustomObject, { changes }: SuggestedEntry, naming: Naming): CustomObject[] {
+  #amended(object: CustomObject, { before, changes }: SuggestedEntry, naming: Naming): CustomObject[] {
     const { metadata, spec = {} } = object
     const resource = { kind: KIND, object }
-    const { rejection } = desiredEntries(resource, this.#cluster.datacenter, naming)
+    const { rejection, entries } = desiredEntries(resource, this.#cluster.datacenter, naming)
     if (rejection !== undefined) {
       this.warnings.push(
         `the output omits the invalid ServiceIntentions resource ${resourceKey(resource)}: ${rejection}`,
+      )
+      return []
+    }
+    // The suggestion was computed from the stored entry, so it could override a deny that only the resource has.
+    const desired = entries[0]?.entry
+    if (desired?.Kind !== 'service-intentions' || rulesOf(desired) !== rulesOf(before)) {
+      this.warnings.push(
+        `the output omits the ServiceIntentions resource ${resourceKey(resource)}, which differs from the stored entry: see its Synced condition`,
       )
       return []
     }
