@@ -29,8 +29,11 @@ export function observedPeriods(summaries: readonly TrafficSummary[]): readonly 
   return merged
 }
 
-/** Lists the reasons why a call that works now may fail after the switch. */
-export function trafficWarnings(summaries: readonly TrafficSummary[], { jwtChanges }: IntentionSuggestion): string[] {
+/** Lists the reasons why a call that works now may fail after the switch, or a denied one may succeed. */
+export function trafficWarnings(
+  summaries: readonly TrafficSummary[],
+  { jwtChanges, widened }: IntentionSuggestion,
+): string[] {
   const edges = summaries.flatMap(({ Edges }) => Edges ?? [])
   const hidden = new Set(edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayName(Destination)))
   const warnings = [
@@ -39,6 +42,10 @@ export function trafficWarnings(summaries: readonly TrafficSummary[], { jwtChang
     ...(hidden.size === 0
       ? []
       : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),
+    ...widened.map(
+      ({ caller, destination, datacenter }) =>
+        `only the default of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayName(destination)}: the suggested source also opens that service in the datacenters that deny by default`,
+    ),
     ...jwtChanges.map(
       ({ caller, destination }) =>
         `check the JWT requirement for calls from ${displayName(caller.name)} to ${displayName(destination)}: the suggested source has that of its own entry, not the one that applies now`,

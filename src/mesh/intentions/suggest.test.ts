@@ -175,3 +175,29 @@ test('with random intentions, the switch keeps every working call and overrides 
     }
   }
 })
+
+test('what one default allows is not opened to the callers in a datacenter that denies by default', () => {
+  const datacenters = [
+    TrafficCoverage.of({ Datacenter: 'dc1', IsLocal: true, DefaultIntentionPolicy: 'deny' }),
+    TrafficCoverage.of({ Datacenter: 'dc2', DefaultIntentionPolicy: 'allow' }),
+  ]
+  const edges = [{ ...edge('web@dc2', 'api'), DestinationDatacenter: 'dc2' }]
+  for (const entries of [[], [intentions('api', { Name: 'web', Permissions: NO_ADMIN })]]) {
+    const found = suggest(edges, entries, '', { datacenters })
+    assert.deepEqual([added(found), found.widened.length], [['web@dc2>api'], 1])
+    assert.equal(found.entries[0]?.entry.Sources?.length, entries.length + 1)
+  }
+  const open = suggest(edges, [intentions('*', allow('*'))], '', { datacenters })
+  assert.deepEqual([added(open), open.widened], [['web>api'], []])
+})
+
+test('a dialed service that would lose a JWT requirement is reported', () => {
+  const entries = [
+    entry('service-intentions', '*', { Sources: [allow('*')], JWT: { Providers: [{ Name: 'login' }] } }),
+    entry('service-router', 'front', { Routes: [{ Destination: { Service: 'api' } }] }),
+  ]
+  assert.deepEqual(
+    suggest([edge('web', 'api')], entries).jwtChanges.map(({ destination }) => destination),
+    ['api', 'front'],
+  )
+})

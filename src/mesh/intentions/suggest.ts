@@ -61,6 +61,8 @@ export interface IntentionSuggestion {
   readonly denied: readonly NeededCall[]
   /** Calls whose JWT requirement changes, because that requirement belongs to a whole entry. */
   readonly jwtChanges: readonly NeededCall[]
+  /** Calls that only a datacenter's default allows. Their sources also apply where the default is deny. */
+  readonly widened: readonly NeededCall[]
   /** The intentions that deny nothing, and that none of the calls needs. */
   readonly unused: readonly Intention[]
   /** The intentions that allow `*` to call `*`. */
@@ -124,6 +126,12 @@ class Policy {
     return known?.DefaultIntentionPolicy !== 'deny'
   }
 
+  /** Whether a source for this allowed call would replace the default, which is deny in another datacenter. */
+  overridesDefaultDeny(current: Intention | undefined): boolean {
+    const usesDefault = current === undefined || permissionsOf(current).length > 0
+    return usesDefault && this.#datacenters.some(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'deny')
+  }
+
   now(call: NeededCall, datacenter = call.caller.datacenter) {
     const question = { source: call.caller.name, datacenter, allowsRequests: true }
     return evaluateIntentions(this.matching(call), { ...question, defaultAllow: this.allowsByDefault(call) })
@@ -159,7 +167,10 @@ function sourceFor(call: NeededCall, current: Intention | undefined, policy: Pol
   }
   const grant = permissions.length > 0 ? { Permissions: [...permissions, ALLOW_ANY_REQUEST] } : { Action: 'allow' }
   const isOwn = current !== undefined && !isWildcardName(current.SourceName)
-  const Datacenter = isOwn ? current.SourceDatacenter : differsElsewhere(call, current, policy) ? datacenter : ''
+  const isLimited =
+    policy.overridesDefaultDeny(current) ||
+    (isOwn ? current.SourceDatacenter !== '' : differsElsewhere(call, current, policy))
+  const Datacenter = isLimited ? datacenter : ''
   return SourceIntention.of({
     ...{ Name, Datacenter: Datacenter.toLowerCase(), Type: 'consul' },
     ...{ Description: isOwn ? current.Description : descriptionOf(call), ...grant },
@@ -217,6 +228,7 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
 
   const used = new Set<Intention | undefined>()
   const jwtChanges: NeededCall[] = []
+  const widened: NeededCall[] = []
   const suggested: SuggestedSource[] = []
   for (const call of [...working, ...inferred]) {
     const { intention } = policy.now(call)
@@ -224,8 +236,10 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
     const source = call.reason !== 'observed' && inputs.observedOnly ? undefined : sourceFor(call, intention, policy)
     if (source === undefined) continue
     suggested.push({ source, call })
-    const jwt = policy.entries.get(foldCase(call.destination))?.JWT ?? intention?.JWT
-    if (jwt && call.reason !== 'dialed') jwtChanges.push(call)
+    if (policy.overridesDefaultDeny(intention)) widened.push(call)
+    // A dialed service's own requirement does not affect a routed call, but a lost one would open that service.
+    const gained = call.reason !== 'dialed' && policy.entries.get(foldCase(call.destination))?.JWT
+    if (gained || intention?.JWT) jwtChanges.push(call)
   }
   const entries = [...Map.groupBy(suggested, ({ call }) => foldCase(call.destination))]
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -234,5 +248,5 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
   const unused = all.filter(
     (each) => !used.has(each) && !allowsAll(each) && onlyGrants(each) && each.Description !== ALIAS_SOURCE_DESCRIPTION,
   )
-  return { entries, denied, jwtChanges, unused, allowAll: all.filter(allowsAll) }
+  return { entries, denied, jwtChanges, widened, unused, allowAll: all.filter(allowsAll) }
 }
