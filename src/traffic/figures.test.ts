@@ -68,3 +68,9 @@ test('malformed tallies are dropped, and huge counts still encode', () => {
   const merged = mergeTallies([huge, huge]).map((each) => decode(EdgeTally, encode(EdgeTally, each)))
   assert.deepEqual(merged, [huge])
 })
+
+test('a wildcard, or a name that reorders or breaks a line, is not an end of an edge', () => {
+  const names = ['*', 'shop_*', 'a\u202eb', 'a\u2028b']
+  const tallies = names.flatMap((name) => [tally({ Source: name }), tally({ Destination: name })])
+  assert.deepEqual(talliesOfDatacenter([...tallies, tally({})], 'dc1', 1), [tally({})])
+})

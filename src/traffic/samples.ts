@@ -1,6 +1,7 @@
 /**
  * Validates the samples of a report, and converts them to tallies.
  */
+import { isWildcardName } from '#base'
 import type { TrafficSample } from '#codec'
 import { AT, type Tally } from './tally.ts'
 
@@ -14,11 +15,15 @@ export const MAX_PEER_NAME_LENGTH = 256
 const MAX_COUNT = 2 ** 40
 
 const isCount = (value: number): boolean => value >= 0 && value <= MAX_COUNT
-const isName = (name: string): boolean => name.length <= MAX_PEER_NAME_LENGTH && !/[\p{Cc}\p{Cs}]/u.test(name)
+const isName = (name: string): boolean =>
+  name.length <= MAX_PEER_NAME_LENGTH && !/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(name)
 
-/** Whether an edge may have this service and datacenter at one end. Control characters could drive a terminal. */
+/**
+ * Whether an edge may have this service and datacenter at one end. Control characters could drive a terminal, and the
+ * UI would offer a wildcard intention for a denied call from or to `*`.
+ */
 export const isValidEnd = (service: string, datacenter: string): boolean =>
-  service !== '' && datacenter !== '' && isName(service) && isName(datacenter)
+  service !== '' && datacenter !== '' && isName(service) && isName(datacenter) && !isWildcardName(service)
 
 /** Whether every number of a sample is in range. */
 export const hasValidNumbers = (sample: TrafficSample): boolean =>
