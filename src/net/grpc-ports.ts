@@ -43,7 +43,7 @@ export interface GrpcServices {
   readonly serve: (call: GrpcCall) => Promise<ReturnType<GrpcHandler>>
   /** The methods that stream their requests. */
   readonly streamed: ReadonlySet<string>
-  /** The methods whose calls have a separate limit, so that they never displace other calls. */
+  /** The methods whose calls and connections have separate limits, so that they never displace others. */
   readonly background?: ReadonlySet<string>
   /** Returns the TLS settings for each new connection, or undefined while there is no certificate. */
   readonly tls: () => GrpcTls | undefined
@@ -194,7 +194,9 @@ export class GrpcPorts {
     const client = networkOf(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
     const serve: GrpcHandler = (call) => {
-      if (this.#pending.markEstablished(socket) && !this.#admit(socket, client)) {
+      // Each worker thread of an Envoy opens its own connection for background calls, and keeps it.
+      const counted = services.background?.has(call.path) ? `${client} background` : client
+      if (this.#pending.markEstablished(socket) && !this.#admit(socket, counted)) {
         const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections from this client')
         setImmediate(() => connection.abort(reason))
         throw reason

@@ -8,7 +8,7 @@ import { HttpClient } from '#client'
 import { ACLToken } from '#codec'
 import { freePorts } from '#local'
 import { GRPC_STATUS } from '#net'
-import { METRICS_PATH } from '#xds'
+import { ACCESS_LOG_PATH, DELTA_PATH, METRICS_PATH } from '#xds'
 import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { clusterOf, metricsReport } from '../../src/xds/traffic/testing/report-fixture.ts'
 import { eventually } from '../support/eventually.ts'
@@ -110,4 +110,25 @@ test('reports of Envoys', async (context) => {
     const empty = Array.from({ length: 3_000 }, () => Buffer.alloc(0))
     assert.match((await refusal(web, callOf('web', 'flooded'), ...empty)).text, /too fast/)
   })
+})
+
+test('connections for reports do not use up those for xDS', async (context) => {
+  const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
+  const servers = await testServers(context, {
+    limits: { http_max_conns_per_client: 4 },
+    ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
+  })
+  await servers.start('s1')
+  /** Sends a malformed message on a new connection, which stays open. */
+  const answerTo = async (path: string) => {
+    const session = grpcSession(connect(grpc, '127.0.0.1'))
+    context.after(() => session.destroy())
+    const call = new GrpcTestCall(session, path, undefined)
+    call.send(Buffer.from([0x0a, 0x7f]))
+    return (await call.end()).text
+  }
+  for (const path of [ACCESS_LOG_PATH, DELTA_PATH]) {
+    for (let open = 0; open < 4; open++) assert.doesNotMatch(await answerTo(path), /too many connections/)
+    assert.match(await answerTo(path), /too many connections/)
+  }
 })
