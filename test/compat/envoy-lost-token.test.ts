@@ -27,7 +27,8 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
     ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
     log_level: 'debug',
   })
-  const { log } = await servers.start('s1')
+  const { log, agent } = await servers.start('s1')
+  const reports = context.mock.method(agent.core.traffic!, 'report').mock
   const client = new HttpClient({ address: `127.0.0.1:${http}`, token: MANAGEMENT })
   const admin = new HttpClient({ address: `127.0.0.1:${adminPort}` })
   context.after(() => [client, admin].map((each) => each.close()))
@@ -39,7 +40,7 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
   await createMethod()
   const registration = sidecarOf(POD, isNamespaced ? 'shop_cart' : 'cart', {
     Port,
-    Config: { bind_address: '127.0.0.1' },
+    Config: { bind_address: '127.0.0.1', envoy_stats_flush_interval: '0.25s' },
   })
   await client.expect('PUT', '/v1/catalog/register', { body: registration })
 
@@ -86,6 +87,10 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
       await client.expect('PUT', '/v1/catalog/register', { body: { ...registration, Service } })
       await eventually('Envoy has the change', async () => assert.ok((await dump()).includes(`: ${LocalServicePort}`)))
     },
+    async reportsTraffic() {
+      const before = reports.callCount()
+      await eventually('the server accepts a report', () => assert.ok(reports.callCount() > before))
+    },
     async deleteTokens() {
       for (const { AccessorID } of await client.get(TOKENS))
         await client.expect('DELETE', `/v1/acl/token/${AccessorID}`)
@@ -103,6 +108,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     pod.rotate()
     await pod.deleteTokens()
     await pod.follows()
+    await pod.reportsTraffic()
     assert.equal((await pod.client.get(TOKENS)).length, 1)
     for (const text of [await pod.dump(), pod.envoyLog(), pod.log.join('\n')]) {
       for (const bearer of pod.kubernetes.reviewed) assert.ok(!text.includes(bearer))
@@ -124,6 +130,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     await pod.client.expect('DELETE', `/v1/acl/auth-method/${POD_METHOD}`)
     await pod.createMethod()
     await pod.follows()
+    await pod.reportsTraffic()
     const tokens = await pod.client.get(TOKENS)
     assert.deepEqual(
       tokens.map(({ Description }) => Description),
