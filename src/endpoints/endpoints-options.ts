@@ -16,6 +16,8 @@ export interface EndpointsOptions {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled; true by default. */
   readonly isFederated?: boolean
+  /** `Proxy.Config` values for bootstraps, which apply unless a registration or a config entry sets them. */
+  readonly bootstrapDefaults?: Readonly<Record<string, boolean>>
   readonly state: State
   readonly router: Router
   readonly ports: Ports

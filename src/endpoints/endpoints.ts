@@ -65,6 +65,7 @@ export class Endpoints {
   readonly datacenter: string
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
+  readonly bootstrapDefaults: EndpointsOptions['bootstrapDefaults']
   readonly #options: EndpointsOptions
   readonly acl: AclPort
   readonly snapshots: Snapshots
@@ -89,6 +90,7 @@ export class Endpoints {
   constructor(options: EndpointsOptions) {
     this.datacenter = options.datacenter
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_VALUE_BYTES
+    this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
     this.acl = options.acl ?? NO_ACLS
     this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
@@ -137,6 +139,7 @@ export class Endpoints {
         return options.primaryDatacenter
       },
       isFederated: options.isFederated ?? true,
+      bootstrapDefaults: options.bootstrapDefaults,
       allowsWithoutIntention: allowsWithoutIntention(this.acl),
       wallMs: () => clock.wallMs(),
       distancesFrom: (source) => distancesFrom(state, datacenter, source),

@@ -94,6 +94,8 @@ export interface ReadContext {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled. Without it, the datacenter publishes no federation state. */
   readonly isFederated: boolean
+  /** `Proxy.Config` values for bootstraps, which apply unless a registration or a config entry sets them. */
+  readonly bootstrapDefaults?: Readonly<Record<string, boolean>> | undefined
   /** Whether a connection between services is allowed when no intention matches. */
   readonly allowsWithoutIntention: boolean
   /** Returns the Unix time in milliseconds. Use it only for expiry checks. */

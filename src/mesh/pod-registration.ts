@@ -15,6 +15,8 @@ export const POD_UID_META = 'pod-uid'
 export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
 /** `Proxy.Config` key that gives a gateway's Envoy the faster statistics tags of a namespaced pod's sidecar. */
 export const FAST_STATS_TAGS_CONFIG = 'envoy_fast_stats_tags'
+/** `Proxy.Config` key that is false if Envoy's bootstrap must not report traffic. */
+export const TRAFFIC_REPORTS_CONFIG = 'envoy_traffic_reports'
 /** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
 /**

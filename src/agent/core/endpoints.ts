@@ -6,6 +6,7 @@ import type { CADriver } from '#ca'
 import { Endpoints, type Freshness, kvs, TrafficQueries } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
+import { TRAFFIC_REPORTS_CONFIG } from '#mesh'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -48,6 +49,7 @@ export function makeEndpoints(
       return config.primaryDatacenter
     },
     isFederated: config.connect.enableMeshGatewayWanFederation,
+    ...(config.collectsTraffic ? {} : { bootstrapDefaults: { [TRAFFIC_REPORTS_CONFIG]: false } }),
     state,
     router: federation.router,
     ports: {

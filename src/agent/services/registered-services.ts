@@ -111,7 +111,8 @@ export class RegisteredServices {
   configured(id: string): { readonly service: NodeService; readonly watch: Watch } | undefined {
     const service = this.service(id)
     if (service === undefined) return undefined
-    const { value, watch } = this.#dependencies.state.read((tx) => withCentralConfig(tx, service))
+    const { state, endpoints } = this.#dependencies
+    const { value, watch } = state.read((tx) => withCentralConfig(tx, service, endpoints.bootstrapDefaults))
     return { service: value, watch }
   }
 

@@ -246,11 +246,11 @@ export const nodeServiceList = readOperation({
   reply: IndexedNodeServiceList,
   scope: 'datacenter',
   check: requireNode,
-  query(tx, args) {
+  query(tx, args, { bootstrapDefaults }) {
     const found = servicesOn(tx, args)
     if (found === undefined) return IndexedNodeServiceList.of()
     const Services = args.MergeCentralConfig
-      ? found.services.map((service) => withCentralConfig(tx, service))
+      ? found.services.map((service) => withCentralConfig(tx, service, bootstrapDefaults))
       : found.services
     return IndexedNodeServiceList.of({ NodeServices: NodeServiceList.of({ Node: found.node, Services }) })
   },

@@ -19,8 +19,16 @@ const PROXY_KINDS: ReadonlySet<string> = new Set([
 ])
 const ANY_UPSTREAM = '*'
 
-/** Merges the central config into a proxy. Other services are returned unchanged. */
-export function withCentralConfig(tx: ReadTx, service: NodeService): NodeService {
+/**
+ * Merges the central config into a proxy. Other services are returned unchanged.
+ *
+ * @param defaults - `Proxy.Config` values with the lowest precedence
+ */
+export function withCentralConfig(
+  tx: ReadTx,
+  service: NodeService,
+  defaults?: Readonly<Record<string, boolean>>,
+): NodeService {
   if (!PROXY_KINDS.has(service.Kind)) return service
   const { Proxy: proxy } = service
   const central = resolveServiceConfig(entrySource(tx), {
@@ -33,7 +41,7 @@ export function withCentralConfig(tx: ReadTx, service: NodeService): NodeService
         PeeredServiceName.of({ ServiceName: { Name: DestinationName }, Peer: DestinationPeer }),
       ),
   })
-  return { ...service, Proxy: merged(proxy, central) }
+  return { ...service, Proxy: merged(proxy, { ...central, ProxyConfig: { ...defaults, ...central.ProxyConfig } }) }
 }
 
 const isService = ({ DestinationType }: Upstream): boolean => DestinationType === '' || DestinationType === 'service'

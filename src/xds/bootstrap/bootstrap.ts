@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
-import { FAST_STATS_TAGS_CONFIG } from '#mesh'
+import { FAST_STATS_TAGS_CONFIG, TRAFFIC_REPORTS_CONFIG } from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
@@ -110,7 +110,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     )
   }
   const shown = adminPathListeners(options, settings)
-  const reports = settings.flag('envoy_traffic_reports') ?? true
+  const reports = settings.flag(TRAFFIC_REPORTS_CONFIG) ?? true
   const { sinks: ownSinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
   const sinks = reports ? [...ownSinks, trafficSink(credentialsOf(options))] : ownSinks
   const listeners: readonly Listener[] = [
