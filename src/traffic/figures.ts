@@ -101,6 +101,7 @@ export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): Traff
   }
   return {
     ...sum,
+    DurationMs: durationMs,
     RequestsPerSecond: durationMs > 0 ? (sum.Requests * MS_PER_S) / durationMs : 0,
     SuccessRate: sum.Requests > 0 ? Math.min(1, successes / sum.Requests) : null,
     P50Ms: sketch.quantile(0.5),

@@ -76,7 +76,7 @@ const reads = (locator: Locator, expected: readonly RegExp[]) =>
   })
 
 test('the front page shows the calls between datacenters, and counts an unready pod once', async () => {
-  await reads(page.locator('.map .calls'), [/^\d+ req\/s, (19\.\d|20)% errors$/])
+  await reads(page.locator('.map .calls'), [/^[\d.]+k? req\/s, (19\.\d|20)% errors$/])
   await reads(page.getByRole('row', { name: /^Service calls/ }).getByRole('cell'), [/req\/s, .* errors$/, /./])
   await reads(page.locator('.failures'), [/^1 failing check: shop\/cart in dc1$/])
   await assertUsable(page, 'the federation map with traffic')
@@ -88,7 +88,7 @@ test('the topology of a pod without upstreams shows its observed calls in all da
   await reads(side('Called by'), [/mobile\d+ req\/s, 2\.5% errorsallowed$/])
   await reads(side('Calls'), [
     /shop\/cart4 denieddenied$/,
-    /bank\/paymentsdc2\d+ req\/s, 20% errorsallowed$/,
+    /bank\/paymentsdc2[\d.]+k? req\/s, 20% errorsallowed$/,
     /orders3 connallowed$/,
   ])
   await picture(page, 'service-calls')

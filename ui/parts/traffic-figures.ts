@@ -28,6 +28,9 @@ export function amountText(amount: number): string {
   return amount < 100 ? small.format(amount) : compact.format(amount).replace('K', 'k')
 }
 
+/** The time by which to divide a count to get its rate, in seconds. */
+export const secondsOf = ({ DurationMs }: TrafficFigures): number => Math.max(1, DurationMs / 1_000)
+
 /** Formats requests per second: "12 req/s". */
 export function requestRateText(perSecond: number): string {
   return `${amountText(perSecond)} req/s`
@@ -95,6 +98,7 @@ export function sumOfFigures(all: readonly TrafficFigures[]): TrafficFigures {
     OpenConnections: sum('OpenConnections'),
     BytesSent: sum('BytesSent'),
     BytesReceived: sum('BytesReceived'),
+    DurationMs: all.reduce((longest, { DurationMs }) => Math.max(longest, DurationMs), 0),
     RequestsPerSecond: sum('RequestsPerSecond'),
     SuccessRate: Requests === 0 ? null : successes / Requests,
     P50Ms: null,

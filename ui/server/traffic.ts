@@ -16,6 +16,8 @@ export interface TrafficFigures {
   readonly OpenConnections: number
   readonly BytesSent: number
   readonly BytesReceived: number
+  /** The time by which to divide a count to get its rate. */
+  readonly DurationMs: number
   readonly RequestsPerSecond: number
   readonly SuccessRate: number | null
   readonly P50Ms: number | null

@@ -9,6 +9,7 @@ import {
   NO_FIGURE,
   percentText,
   requestRateText,
+  secondsOf,
 } from '../parts/traffic-figures.ts'
 import { rateText } from '../parts/units.tsx'
 import type { TrafficFigures, TrafficStep } from '../server/traffic.ts'
@@ -28,14 +29,11 @@ const orNoFigure = (format: (value: number) => string) => (value: number | null)
 
 /** Shows the request charts if there were requests, and otherwise those of TCP traffic. */
 export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
-  const seconds = Math.max(1, ((steps.at(-1)?.EndMs ?? 0) - (steps[0]?.StartMs ?? 0)) / 1_000)
   const line = (name: string, look: ChartLine['look'], read: Reading): ChartLine => ({
     name,
     look,
-    values: steps.map(({ StartMs, EndMs, Figures }) =>
-      EndMs <= sinceMs ? null : read(Figures, (EndMs - StartMs) / 1_000),
-    ),
-    overall: read(total, seconds),
+    values: steps.map(({ EndMs, Figures }) => (EndMs <= sinceMs ? null : read(Figures, secondsOf(Figures)))),
+    overall: read(total, secondsOf(total)),
   })
   const ifDenied = (read: Reading) => (total.Denied > 0 ? [line('denied', 'refused', read)] : [])
   if (total.Requests === 0) {

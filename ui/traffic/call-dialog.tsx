@@ -6,7 +6,7 @@ import { useDecisions } from '../intentions/decisions.ts'
 import { DEFAULT_NAMESPACE, localName } from '../intentions/namespaces.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, DefinitionList } from '../parts/parts.tsx'
-import { latencyText, percentText, requestRateText } from '../parts/traffic-figures.ts'
+import { latencyText, percentText, requestRateText, secondsOf } from '../parts/traffic-figures.ts'
 import { rateText } from '../parts/units.tsx'
 import type { TrafficFigures } from '../server/traffic.ts'
 import { EdgeIntention } from '../services/edge-intention.tsx'
@@ -15,24 +15,22 @@ import { type Call, callText } from './calls.ts'
 interface CallDialogProps {
   readonly datacenter: string
   readonly call: Call
-  /** The length of the period that the figures cover. */
-  readonly seconds: number
   readonly onClose: () => void
 }
 
 export function CallDialog(props: CallDialogProps) {
-  const { call, seconds, onClose } = props
+  const { call, onClose } = props
   // The dialog must not change its kind under the user when the denials leave the period.
   const [isDenied] = useState(call.figures.Denied > 0 && call.from.service !== '')
   if (isDenied) return <DeniedCall {...props} />
   return (
     <Dialog title={callText(call)} onDone={async () => {}} onClose={onClose}>
-      <Figures figures={call.figures} seconds={seconds} />
+      <Figures figures={call.figures} />
     </Dialog>
   )
 }
 
-function DeniedCall({ datacenter, call: { from, to, figures }, seconds, onClose }: CallDialogProps) {
+function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDialogProps) {
   const pair = { source: from.service, sourceDatacenter: from.datacenter, destination: to.service }
   const decision = useDecisions(datacenter, [pair])(pair)
   // The form starts from the intention that it is first rendered with, and stays open while a decision reloads.
@@ -42,7 +40,7 @@ function DeniedCall({ datacenter, call: { from, to, figures }, seconds, onClose 
   return (
     <EdgeIntention datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
       {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
-      <Figures figures={figures} seconds={seconds} />
+      <Figures figures={figures} />
     </EdgeIntention>
   )
 }
@@ -66,7 +64,8 @@ function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
 }
 
 /** Lists the figures that apply to the traffic. */
-function Figures({ figures, seconds }: { readonly figures: TrafficFigures; readonly seconds: number }) {
+function Figures({ figures }: { readonly figures: TrafficFigures }) {
+  const seconds = secondsOf(figures)
   const { Requests, Errors, Denied, Connections, FailedConnections, OpenConnections, BytesSent, BytesReceived } =
     figures
   const { RequestsPerSecond, SuccessRate, P50Ms, P95Ms, P99Ms } = figures

@@ -85,13 +85,13 @@ function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
   return { filter, choices: choices.filter((choice) => choice !== undefined) }
 }
 
-/** Rates are averages over the whole period, so they are too low if servers started during it. */
+/** A server loses its traffic when it restarts. */
 function LateStart({ summary: { Datacenters, StartMs } }: { readonly summary: TrafficSummary }) {
   const late = (Datacenters ?? []).filter(({ SinceMs }) => SinceMs > StartMs).map(({ Datacenter }) => Datacenter)
   if (late.length === 0) return null
   return (
     <p class="soft said">
-      Servers of <bdi>{late.join(', ')}</bdi> started to collect during this period, so rates may be too low.
+      Servers of <bdi>{late.join(', ')}</bdi> started to collect during this period, so earlier calls may be missing.
     </p>
   )
 }
@@ -157,7 +157,6 @@ function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) 
           key={opened.key}
           datacenter={datacenter}
           call={calls.find(({ key }) => key === opened.key) ?? opened}
-          seconds={Math.max(1, (summary.EndMs - summary.StartMs) / 1_000)}
           onClose={() => setOpened(undefined)}
         />
       )}

@@ -39,7 +39,8 @@ function bytesText(bytes: number): string {
 const successText = (rate: number | null): string =>
   rate === null ? EMPTY_CELL : `${Math.floor(rate * 10_000 + 1e-6) / 100}%`
 
-function figureCells(figures: TrafficFigures, seconds: number): readonly string[] {
+function figureCells(figures: TrafficFigures): readonly string[] {
+  const seconds = Math.max(figures.DurationMs / 1_000, 1)
   return [
     figures.Requests === 0 ? EMPTY_CELL : threeDigits(figures.RequestsPerSecond),
     successText(figures.SuccessRate),
@@ -76,7 +77,6 @@ export const lateStarts = ({ Datacenters, StartMs }: TrafficSummary): string[] =
 
 export function trafficText(summary: TrafficSummary, view: 'services' | 'edges'): string {
   const { StartMs, EndMs } = summary
-  const seconds = Math.max((EndMs - StartMs) / 1_000, 1)
   const titles = view === 'edges' ? ['Source', 'From', 'Destination', 'To'] : ['Service', 'Datacenter']
   const rows =
     view === 'edges'
@@ -85,12 +85,12 @@ export function trafficText(summary: TrafficSummary, view: 'services' | 'edges')
           edge.SourceDatacenter || EMPTY_CELL,
           displayName(edge.Destination),
           edge.DestinationDatacenter || EMPTY_CELL,
-          ...figureCells(edge.Figures, seconds),
+          ...figureCells(edge.Figures),
         ])
       : (summary.Services ?? []).map(({ Service, Datacenter, Figures }) => [
           displayName(Service),
           Datacenter || EMPTY_CELL,
-          ...figureCells(Figures, seconds),
+          ...figureCells(Figures),
         ])
   // Sorting by name keeps each row in its place under -watch.
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')

@@ -13,7 +13,14 @@ const HTTP = {
   P95Ms: 45.67,
   P99Ms: 1_500,
 }
-const TCP = { Denied: 3, OpenConnections: 2, FailedConnections: 1, BytesSent: 90_000, BytesReceived: 6 }
+const TCP = {
+  Denied: 3,
+  OpenConnections: 2,
+  FailedConnections: 1,
+  BytesSent: 45_000,
+  BytesReceived: 3,
+  DurationMs: 30_000,
+}
 const SUMMARY = {
   ...{ StartMs: 60_000, EndMs: 120_000 },
   Datacenters: [

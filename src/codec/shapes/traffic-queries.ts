@@ -48,6 +48,8 @@ export const DatacenterTrafficPart = struct('DatacenterTrafficPart', {
   Status: string,
   Detail: string,
   SinceMs: uint,
+  /** When the first of its servers began to collect. It knows no earlier traffic. */
+  FirstSinceMs: uint,
   Proxies: uint,
   SilentServices: list(string),
   IsTruncated: bool,

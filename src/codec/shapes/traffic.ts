@@ -74,6 +74,8 @@ export type TrafficReport = ReturnType<typeof TrafficReport.of>
 /** The figures of an edge, of a service, or of one step in a series. */
 export const TrafficFigures = struct('TrafficFigures', {
   ...counts,
+  /** The time by which to divide a count to get its rate: the period, without any part before collection began. */
+  DurationMs: uint,
   RequestsPerSecond: float,
   /** The share of requests, from 0 to 1, that were neither errors nor denied; null without requests. */
   SuccessRate: pointer(float),

@@ -31,6 +31,7 @@ const NOT_ACCEPTED = 'the token is local to another datacenter, so only what the
 interface Contribution {
   readonly coverage: TrafficCoverage
   readonly tallies: readonly EdgeTally[]
+  readonly firstSinceMs?: number
 }
 
 /** What all datacenters have contributed, as far as the token may see it. */
@@ -39,6 +40,8 @@ export interface Gathered {
   /** One for each edge and step. */
   readonly tallies: readonly EdgeTally[]
   readonly view: Visibility
+  /** When each datacenter that responded began to collect. */
+  readonly firstSinceMs: ReadonlyMap<string, number | undefined>
 }
 
 /** @throws HanseError TOO_MANY_TRAFFIC_QUERIES; ACL_NOT_FOUND if the token was deleted meanwhile */
@@ -65,7 +68,8 @@ export async function gather(
     ...each,
     SilentServices: (each.SilentServices ?? []).filter((service) => view.canRead(service)),
   }))
-  return { coverage, tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)), view }
+  const firstSinceMs = new Map(contributions.map((each) => [each.coverage.Datacenter, each.firstSinceMs]))
+  return { coverage, tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)), view, firstSinceMs }
 }
 
 /** A server that has started during an outage knows the failed datacenter only from the federation states. */
@@ -82,7 +86,11 @@ function marked(Datacenter: string, Status: string, detail: string): Contributio
   }
 }
 
-async function askDatacenter(context: CallContext, datacenter: string, args: TrafficPartRequest) {
+async function askDatacenter(
+  context: CallContext,
+  datacenter: string,
+  args: TrafficPartRequest,
+): Promise<Contribution> {
   // Consul's servers would log each call as an error.
   if (queriesOf(context).runsConsul(datacenter)) return marked(datacenter, 'unsupported', 'its servers run Consul')
   const records = args.MaxTallies + 1
@@ -119,7 +127,8 @@ function accepted(
     IsLocal: datacenter === here,
     DefaultIntentionPolicy: part.AllowsWithoutIntention ? 'allow' : 'deny',
   })
-  return { coverage, tallies: ownTallies(part.Tallies ?? [], datacenter, (BoundsMs ?? []).length - 1) }
+  const tallies = ownTallies(part.Tallies ?? [], datacenter, (BoundsMs ?? []).length - 1)
+  return { coverage, tallies, firstSinceMs: part.FirstSinceMs }
 }
 
 /** Validates tallies. That of the hidden callers has no source name, so it is validated under a stand-in. */

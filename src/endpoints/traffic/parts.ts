@@ -130,6 +130,7 @@ export function datacenterPart(context: CallContext, args: TrafficPartRequest): 
       Status: missing.length === 0 ? 'ok' : 'partial',
       Detail: problems.sort().join('; '),
       SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
+      FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
       Proxies: proxies,
       SilentServices: silent.slice(0, MAX_SILENT_SERVICES),
       IsTruncated: isTooLarge || parts.some(({ IsTruncated }) => IsTruncated),

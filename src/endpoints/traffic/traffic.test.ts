@@ -106,7 +106,7 @@ test('both datacenters give the same figures, and count a denied request once', 
   )
   const [db, api] = one.Services ?? []
   assert.equal(db?.Figures.OpenConnections, 3)
-  assert.deepEqual([api?.Service, api?.Figures.RequestsPerSecond, api?.Figures.SuccessRate], ['shop_api', 12, 0.75])
+  assert.deepEqual([api?.Service, api?.Figures.RequestsPerSecond, api?.Figures.SuccessRate], ['shop_api', 24, 0.75])
   assert.ok(Math.abs((api?.Figures.P50Ms ?? 0) - 20) < 1)
 })
 
@@ -139,7 +139,29 @@ test('a series has every step, and its totals count open connections once', asyn
     Outbound?.map(({ Figures }) => Figures.OpenConnections),
     [0, 3, 3],
   )
-  assert.deepEqual([InboundTotal.RequestsPerSecond, InboundTotal.Denied, OutboundTotal.OpenConnections], [16, 40, 3])
+  assert.deepEqual([InboundTotal.RequestsPerSecond, InboundTotal.Denied, OutboundTotal.OpenConnections], [24, 40, 3])
+})
+
+test('a rate omits the time before the datacenters that saw the calls began to collect', async (context) => {
+  const restarted = responding(async () => {
+    const ends = { Source: 'job', SourceDatacenter: 'dc2', DestinationDatacenter: 'dc1', Requests: 100 }
+    const Tallies = ['api', 'vault'].map((Destination) => EdgeTally.of({ ...ends, Destination }))
+    return DatacenterTrafficPart.of({ Status: 'ok', FirstSinceMs: mesh.clock.wallMs() - 9_000, Tallies })
+  })
+  const mesh: World = await world(context, ['dc1', 'dc2'], restarted)
+  mesh.clock.advance(120_000)
+  mesh.report('dc1', 'web', [{ Peer: 'db', Requests: 120 }])
+  mesh.report('dc1', 'vault', [{ Peer: 'job', PeerDatacenter: 'dc2', IsInbound: true, Denied: 600, Requests: 600 }])
+  mesh.clock.advance(1_000)
+  const { Edges } = await mesh.summary({ WindowMs: 60_000 })
+  assert.deepEqual(
+    Edges?.map(({ Destination, Figures }) => [Destination, Figures.DurationMs, Figures.RequestsPerSecond]),
+    [
+      ['api', 10_000, 10],
+      ['vault', 60_000, 10],
+      ['db', 60_000, 2],
+    ],
+  )
 })
 
 test('a period ends when asked, and never reaches back beyond the last hour', async (context) => {

@@ -15,7 +15,7 @@ import {
 import { figuresOf, MAX_WINDOW_MS, mergeTallies, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from '#traffic'
 import { type CallContext, callOperation } from '../operation.ts'
 import { trafficError } from './errors.ts'
-import { gather } from './gather.ts'
+import { type Gathered, gather } from './gather.ts'
 import { clientOf } from './parts.ts'
 import { queriesOf, resultKey } from './queries.ts'
 import { RESULT_TTL_MS, type SharedQueries } from './query-limits.ts'
@@ -35,14 +35,15 @@ export const summary = callOperation({
   run: (context, args) =>
     shared(queriesOf(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = windowBounds(...periodOf(context, args))
-      const { coverage, tallies, view } = await gather(context, args, [StartMs, EndMs])
+      const { coverage, tallies, view, firstSinceMs } = await gather(context, args, [StartMs, EndMs])
+      const figures = (edges: readonly EdgeTally[]) => figuresOver(edges, StartMs, EndMs, firstSinceMs)
       const { IsGroupedByDatacenter } = args
       const received = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
-      const services = sums(IsGroupedByDatacenter ? [] : received, EndMs - StartMs, (edge) => ({
+      const services = sums(IsGroupedByDatacenter ? [] : received, figures, (edge) => ({
         Service: edge.Destination,
         Datacenter: edge.DestinationDatacenter,
       }))
-      const edges = sums(tallies, EndMs - StartMs, (edge) => ({
+      const edges = sums(tallies, figures, (edge) => ({
         Source: IsGroupedByDatacenter ? '' : edge.Source,
         SourceDatacenter: edge.SourceDatacenter,
         Destination: IsGroupedByDatacenter ? '' : edge.Destination,
@@ -63,15 +64,15 @@ export const series = callOperation({
     shared(queriesOf(context).series, context, args, async () => {
       if (args.Service === '') throw invalid('a series needs a service')
       const bounds = seriesBounds(...periodOf(context, args))
-      const { coverage, tallies, view } = await gather(context, args, bounds)
+      const { coverage, tallies, view, firstSinceMs } = await gather(context, args, bounds)
       const inbound = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
       const outbound = tallies.filter((edge) => view.matches(edge.Source, edge.SourceDatacenter))
       return TrafficSeries.of({
         Datacenters: coverage,
-        Inbound: stepsOf(inbound, bounds),
-        Outbound: stepsOf(outbound, bounds),
-        InboundTotal: totalOf(inbound, bounds),
-        OutboundTotal: totalOf(outbound, bounds),
+        Inbound: stepsOf(inbound, bounds, firstSinceMs),
+        Outbound: stepsOf(outbound, bounds, firstSinceMs),
+        InboundTotal: totalOf(inbound, bounds, firstSinceMs),
+        OutboundTotal: totalOf(outbound, bounds, firstSinceMs),
       })
     }),
 })
@@ -102,33 +103,50 @@ function periodOf(context: CallContext, args: TrafficRequest): [nowMs: number, w
   return [nowMs, Math.min(WindowMs, keptMs), endMs]
 }
 
-function stepsOf(tallies: readonly EdgeTally[], bounds: readonly number[]): TrafficStep[] {
+type Starts = Gathered['firstSinceMs']
+
+/**
+ * Returns the figures of edges over a period. The time before their datacenters began to collect is unknown rather than
+ * idle, so it does not lower the rates.
+ */
+function figuresOver(edges: readonly EdgeTally[], startMs: number, endMs: number, starts: Starts): TrafficFigures {
+  let sinceMs = endMs
+  for (const { SourceDatacenter, DestinationDatacenter, DeniedAtCallee } of edges) {
+    const calleeMs = DeniedAtCallee > 0 ? starts.get(DestinationDatacenter) : undefined
+    sinceMs = Math.min(sinceMs, starts.get(SourceDatacenter) ?? endMs, calleeMs ?? endMs)
+  }
+  // A report covers a whole interval, however soon after the server's start it arrives.
+  const observedMs = Math.ceil((endMs - sinceMs) / REPORT_INTERVAL_MS) * REPORT_INTERVAL_MS
+  return figuresOf(edges, observedMs > 0 ? Math.min(observedMs, endMs - startMs) : endMs - startMs)
+}
+
+function stepsOf(tallies: readonly EdgeTally[], bounds: readonly number[], starts: Starts): TrafficStep[] {
   const byStep = Map.groupBy(tallies, ({ Step }) => Step)
   return bounds.slice(1).map((EndMs, step) => {
     const StartMs = bounds[step] ?? EndMs
-    return { StartMs, EndMs, Figures: figuresOf(byStep.get(step) ?? [], EndMs - StartMs) }
+    return { StartMs, EndMs, Figures: figuresOver(byStep.get(step) ?? [], StartMs, EndMs, starts) }
   })
 }
 
 /** Connections that stay open appear in every step, so only those of the last step count. */
-function totalOf(tallies: readonly EdgeTally[], bounds: readonly number[]): TrafficFigures {
+function totalOf(tallies: readonly EdgeTally[], bounds: readonly number[], starts: Starts): TrafficFigures {
   const lastStep = bounds.length - 2
   const inOneStep = tallies.map((each) => ({
     ...each,
     Step: 0,
     OpenConnections: each.Step === lastStep ? each.OpenConnections : 0,
   }))
-  return figuresOf(mergeTallies(inOneStep), Math.max(...bounds) - Math.min(...bounds))
+  return figuresOver(mergeTallies(inOneStep), Math.min(...bounds), Math.max(...bounds), starts)
 }
 
 /** Sums the edges that have the same names, and sorts the sums by those names. */
 function sums<Names extends Record<string, string>>(
   tallies: readonly EdgeTally[],
-  durationMs: number,
+  figures: (edges: readonly EdgeTally[]) => TrafficFigures,
   namesOf: (edge: EdgeTally) => Names,
 ): (Names & { readonly Figures: TrafficFigures })[] {
   const groups = Map.groupBy(tallies, (edge) => Object.values(namesOf(edge)).join('\0'))
   return [...groups]
     .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([, edges]) => ({ ...namesOf(edges[0] as EdgeTally), Figures: figuresOf(edges, durationMs) }))
+    .map(([, edges]) => ({ ...namesOf(edges[0] as EdgeTally), Figures: figures(edges) }))
 }
