@@ -113,6 +113,23 @@ test('a huge report is cut off, and the periods that it affects are marked', () 
   assert.equal(fixture.read().isTruncated, false)
 })
 
+test("denied callers do not displace a service's own calls, and make room when they expire", () => {
+  const fixture = new StoreFixture({ edges: { perService: 4, total: 100 } })
+  const deny = (...callers: string[]) =>
+    fixture.store.reportDenials(
+      'web',
+      callers.map((caller) => sample(caller, { IsInbound: true, Denied: 1 })),
+    )
+  deny('a', 'b', 'c', 'd')
+  fixture.report('web', [sample('db')])
+  assert.deepEqual(fixture.edges(), ['a>web', 'b>web', 'web>db'])
+  fixture.nowMs += 40 * MINUTE_MS
+  fixture.report('web', [sample('db')])
+  fixture.nowMs += 40 * MINUTE_MS
+  deny('c')
+  assert.deepEqual(fixture.edges(), ['c>web'])
+})
+
 test("a namespace that fills the store with many services does not take another one's share", () => {
   const fixture = new StoreFixture({ edges: { perService: 10, total: 40 } })
   fixture.report('shop_web', [sample('api')])

@@ -76,6 +76,8 @@ interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
   readonly accounts: Readonly<Record<keyof TrafficLimits, Account>>
+  /** How many of its edges are those of denied callers. */
+  inboundEdges: number
 }
 
 /** One service's view of an edge. If both ends report, the edge exists twice, and each end pays for its own. */
@@ -227,7 +229,7 @@ export class TrafficStore implements TrafficSink {
         edgeSeries: account(),
         destinationSeries: account(),
       }
-      service = { name, edges: new Map(), accounts }
+      service = { name, edges: new Map(), accounts, inboundEdges: 0 }
       this.#services.set(name, service)
       this.#options.onNewService?.()
     }
@@ -258,8 +260,8 @@ export class TrafficStore implements TrafficSink {
       this.#options.onDropped?.('invalid')
       return
     }
-    const { bytes, edges } = this.#quotas
-    if (!bytes.allows(service.accounts.bytes, 1) || (edge === undefined && !edges.allows(service.accounts.edges, 1))) {
+    const { bytes } = this.#quotas
+    if (!bytes.allows(service.accounts.bytes, 1) || (edge === undefined && !this.#allowsEdge(service, sample))) {
       this.#overLimit()
       return
     }
@@ -275,6 +277,13 @@ export class TrafficStore implements TrafficSink {
     }
     tally.counts[AT.OpenConnections] = edge.open
     this.#history.add(edge, tally)
+  }
+
+  /** Others decide how many denied callers a service has, so those get only half of its edges. */
+  #allowsEdge(service: Service, { IsInbound }: TrafficSample): boolean {
+    const { perService } = (this.#options.limits ?? TRAFFIC_LIMITS).edges
+    if (IsInbound && service.inboundEdges >= perService / 2) return false
+    return this.#quotas.edges.allows(service.accounts.edges, 1)
   }
 
   #newEdge(service: Service, key: string): Edge {
@@ -304,6 +313,7 @@ export class TrafficStore implements TrafficSink {
     }
     series.edges.add(edge)
     service.edges.set(key, edge)
+    if (isInbound) service.inboundEdges++
     this.#edges.add(edge)
     this.#quotas.edges.charge(service.accounts.edges, 1)
     return edge
@@ -335,12 +345,14 @@ export class TrafficStore implements TrafficSink {
     this.#quotas.bytes.charge(service.accounts.bytes, bytes)
     if (edge.bytes > 0) return
     service.edges.delete(edge.key)
+    if (edge.key.startsWith('<')) service.inboundEdges--
     this.#edges.delete(edge)
     this.#totals.release(edge.series, edge)
     this.#quotas.edges.charge(service.accounts.edges, -1)
     this.#forgetIfUnused(service)
   }
 
+  /** Marks every query, whatever its filter: the dropped sample may have been a call to any service. */
   #overLimit(): void {
     this.#truncatedMs = this.#options.wallMs()
     this.#options.onDropped?.('limit')
