@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { after, before, test } from 'node:test'
 import { get, open } from '../../src/api/http/testing/raw-client-fixture.ts'
+import { eventually } from '../support/eventually.ts'
 import { ServerProcess } from './server-process.ts'
 
 const MANAGEMENT = '3b6e41c8-26ef-4a7b-9c3e-3f2d1a8b6c50'
@@ -124,6 +125,24 @@ test("every thread answers DNS queries with a service's new address", async () =
     }
   }
   for (const socket of sockets) socket.close()
+})
+
+test('every thread passes on traffic reports, and gives no outdated traffic', async () => {
+  const sidecar = { Name: 'web-proxy', Kind: 'connect-proxy', Port: 1, Proxy: { DestinationServiceName: 'web' } }
+  await write('/v1/agent/service/register', sidecar)
+  const all = await connections()
+  const requests = async (token: string) => {
+    const replies = await Promise.all(all.map(({ ask }) => ask(get('/v1/internal/traffic', token))))
+    return [...new Set(replies.map(({ body }) => JSON.parse(String(body)).Edges?.[0]?.Figures.Requests ?? 0))]
+  }
+  for (let round = 0; round < 4; round++) assert.deepEqual(await requests(asManagement), [0])
+  const report = JSON.stringify({ Samples: [{ Peer: 'api', Requests: 1 }] })
+  const headers = `Host: test\r\n${asManagement}Content-Length: ${report.length}\r\n`
+  const put = `PUT /v1/internal/proxy-traffic/web-proxy HTTP/1.1\r\n${headers}\r\n${report}`
+  for (const { ask } of all) assert.match((await ask(put)).head, /^HTTP\/1.1 200/)
+  await eventually('every report counts', async () => assert.deepEqual(await requests(asManagement), [CONNECTIONS]))
+  assert.deepEqual(await requests(''), [0])
+  for (const { socket } of all) socket.destroy()
 })
 
 test('a second server cannot bind a port that the first shares with its worker threads', async () => {
