@@ -23,12 +23,14 @@ const EMPTY = Buffer.alloc(0)
 export class CollectedBytes {
   #buffer: Buffer = EMPTY
   #length = 0
+  #isClosed = false
 
   get length(): number {
     return this.#length
   }
 
   add(chunk: Buffer): void {
+    if (this.#isClosed) return
     const length = this.#length + chunk.length
     if (this.#length === 0) this.#buffer = chunk
     else {
@@ -45,6 +47,24 @@ export class CollectedBytes {
   clear(): void {
     this.#buffer = EMPTY
     this.#length = 0
+  }
+
+  /** Removes the first bytes. A short rest is copied, because it would keep the whole buffer in memory. */
+  drop(count: number): void {
+    const rest = this.#buffer.subarray(count, this.#length)
+    this.#length = rest.length
+    if (rest.length === 0) this.#buffer = EMPTY
+    else if (2 * rest.length >= rest.buffer.byteLength) this.#buffer = rest
+    else {
+      this.#buffer = Buffer.allocUnsafeSlow(rest.length)
+      rest.copy(this.#buffer)
+    }
+  }
+
+  /** Frees the bytes, and ignores all that are added later. */
+  close(): void {
+    this.#isClosed = true
+    this.clear()
   }
 
   #grow(needed: number): void {

@@ -2,7 +2,7 @@
  * Splits the body of a gRPC request into its messages.
  */
 import type { ServerHttp2Stream } from 'node:http2'
-import { CollectedBytes } from './chunks.ts'
+import type { CollectedBytes } from './chunks.ts'
 import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
 
 /** Each message's prefix holds a compression flag and the length. */
@@ -12,14 +12,15 @@ export const PREFIX_BYTES = 5
  * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
  * message, because the wait can take hours.
  *
+ * @param received - holds the incomplete message. The caller closes it when the call ends
  * @throws GrpcError for a message that is too large, compressed or truncated
  */
 export async function* messagesOf(
   stream: ServerHttp2Stream,
+  received: CollectedBytes,
   maxBytes: number,
   onLength: (bytes: number) => void,
 ): AsyncGenerator<Buffer> {
-  const received = new CollectedBytes()
   const chunks = stream.iterator({ destroyOnReturn: false })
   try {
     while (await receive(chunks, received)) {
@@ -42,12 +43,12 @@ export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
  */
 export function forEachMessage(
   stream: ServerHttp2Stream,
+  received: CollectedBytes,
   maxBytes: number,
   onLength: (bytes: number) => void,
   handle: MessageHandler,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>()
-  const received = new CollectedBytes()
   let state: 'reading' | 'waiting' | 'over' = 'reading'
   const stop = (error?: unknown) => {
     state = 'over'
@@ -112,8 +113,7 @@ function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes
 function takeMessage(received: CollectedBytes): Buffer {
   const bytes = received.bytes()
   const end = PREFIX_BYTES + lengthOf(received)
-  received.clear()
-  if (end < bytes.length) received.add(bytes.subarray(end))
+  received.drop(end)
   return onlyMessage(bytes.subarray(0, end))
 }
 

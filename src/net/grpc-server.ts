@@ -168,6 +168,7 @@ class GrpcConnection {
     ending?.addEventListener('abort', onEnd, { once: true })
     stream.once('close', () => ending?.removeEventListener('abort', onEnd))
     this.#options.metrics?.count('hanse.grpc.calls')
+    const received = new CollectedBytes()
     try {
       checkHeaders(headers)
       const isStreamed = this.#options.streamed?.has(path) ?? false
@@ -177,10 +178,10 @@ class GrpcConnection {
         path,
         message,
         messages: isStreamed
-          ? messagesOf(stream, this.#limits.streamedBytes, (bytes) => check?.(bytes))
+          ? messagesOf(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes))
           : only(message),
         forEachMessage: (handle) =>
-          forEachMessage(stream, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
+          forEachMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
         onMessageLength: (given) => {
           check = given
         },
@@ -201,6 +202,10 @@ class GrpcConnection {
       const status = error instanceof GrpcError ? error.status : GRPC_STATUS.internal
       this.#log.debug('gRPC call failed', { path, from: this.#options.remote.address, error: messageOf(error) })
       finish(stream, status, messageOf(error))
+    } finally {
+      // The stream stays open for as long as the client does not read the status, and no limit counts its bytes now.
+      received.close()
+      stream.resume()
     }
   }
 

@@ -15,7 +15,8 @@ export const QUANTILES = [0, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 1]
 /** A counter or gauge, or a summary with a time for each of QUANTILES. */
 export type Value = number | { readonly count: number; readonly times: readonly number[] }
 
-const field = (number: number, ...parts: readonly Uint8Array[]): Uint8Array =>
+/** Encodes a length-delimited field. */
+export const field = (number: number, ...parts: readonly Uint8Array[]): Uint8Array =>
   new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(Buffer.concat(parts)).finish()
 const double = (number: number, value: number) => new BinaryWriter().tag(number, WireType.Bit64).double(value).finish()
 const varint = (number: number, value: number) => new BinaryWriter().tag(number, WireType.Varint).uint64(value).finish()
