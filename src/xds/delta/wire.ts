@@ -140,7 +140,7 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
     3: (reader) => {
       const metadata = reader.bytes()
       nodeName = structText(metadata, 'node_name')
-      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true' && hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
+      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
       readFields(reader.bytes(), {
@@ -155,6 +155,8 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
         2: (facts) => (tls = structText(facts.bytes(), 'ssl.version')),
       }),
   })
+  // The search reads the whole Node, so it must not run for each of any number of metadata fields.
+  reports &&= hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
   return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls, ...(reports ? { reports } : {}) }
 }
 
