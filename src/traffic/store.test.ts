@@ -114,7 +114,7 @@ test('a huge report is cut off, and the periods that it affects are marked', () 
 })
 
 test("denied callers do not displace a service's own calls, and make room when they expire", () => {
-  const fixture = new StoreFixture({ edges: { perService: 4, total: 100 } })
+  const fixture = new StoreFixture({ edges: { perService: 1, total: 1 }, deniedEdges: { perService: 2, total: 100 } })
   const deny = (...callers: string[]) =>
     fixture.store.reportDenials(
       'web',
@@ -123,6 +123,7 @@ test("denied callers do not displace a service's own calls, and make room when t
   deny('a', 'b', 'c', 'd')
   fixture.report('web', [sample('db')])
   assert.deepEqual(fixture.edges(), ['a>web', 'b>web', 'web>db'])
+  assert.deepEqual([fixture.read().isTruncated, fixture.dropped], [false, ['limit', 'limit']])
   fixture.nowMs += 40 * MINUTE_MS
   fixture.report('web', [sample('db')])
   fixture.nowMs += 40 * MINUTE_MS

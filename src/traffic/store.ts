@@ -37,6 +37,8 @@ export interface TrafficSink {
 /** The limits of a `TrafficStore`. */
 export interface TrafficLimits extends SeriesLimits {
   readonly edges: QuotaLimits
+  /** Anyone who reaches a port can cause the edges of denied callers, so those never compete with the others. */
+  readonly deniedEdges: QuotaLimits
   /** The size of the packed history. */
   readonly bytes: QuotaLimits
   readonly proxies: QuotaLimits
@@ -47,9 +49,11 @@ const MIB = 1 << 20
 /** The default limits of a `TrafficStore`. */
 export const TRAFFIC_LIMITS: TrafficLimits = {
   edges: { perService: 2000, total: 100_000 },
+  deniedEdges: { perService: 1000, total: 20_000 },
   bytes: { perService: 16 * MIB, total: 256 * MIB },
   proxies: { perService: 20_000, total: 100_000 },
   edgeSeries: { perService: 500, total: 2000 },
+  deniedSeries: { perService: 100, total: 2000 },
   destinationSeries: { perService: 500, total: 800 },
 }
 
@@ -71,13 +75,15 @@ const OPEN_ENTRY_BYTES = 16
 const GOLDEN_RATIO = 0.6180339887498949
 
 type Resource = 'edges' | 'bytes' | 'proxies'
+type EdgeResource = 'edges' | 'deniedEdges'
+
+/** Returns the quota that pays for the edge with this key. */
+const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'deniedEdges' : 'edges')
 
 interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
   readonly accounts: Readonly<Record<keyof TrafficLimits, Account>>
-  /** How many of its edges are those of denied callers. */
-  inboundEdges: number
 }
 
 /** One service's view of an edge. If both ends report, the edge exists twice, and each end pays for its own. */
@@ -105,7 +111,7 @@ const detached = (text: string): string => Buffer.from(text).toString()
 /** Keeps the traffic that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly #options: TrafficStoreOptions
-  readonly #quotas: Readonly<Record<Resource, Quota>>
+  readonly #quotas: Readonly<Record<Resource | EdgeResource, Quota>>
   readonly #totals: TrafficTotals
   readonly #services = new Map<string, Service>()
   /** In the order of their IDs. */
@@ -121,10 +127,15 @@ export class TrafficStore implements TrafficSink {
   #truncatedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: TrafficStoreOptions) {
-    const { edges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
+    const { edges, deniedEdges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
     this.#totals = new TrafficTotals(series)
     this.#options = options
-    this.#quotas = { edges: new Quota(edges), bytes: new Quota(bytes), proxies: new Quota(proxies) }
+    this.#quotas = {
+      edges: new Quota(edges),
+      deniedEdges: new Quota(deniedEdges),
+      bytes: new Quota(bytes),
+      proxies: new Quota(proxies),
+    }
   }
 
   report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void {
@@ -200,8 +211,8 @@ export class TrafficStore implements TrafficSink {
 
   /** What the store holds, for metrics. If all are 0, it needs no further calls of `expire`. */
   get usage(): Record<Resource, number> {
-    const { edges, bytes, proxies } = this.#quotas
-    return { edges: edges.used, bytes: bytes.used, proxies: proxies.used }
+    const { bytes, proxies } = this.#quotas
+    return { edges: this.#edges.size, bytes: bytes.used, proxies: proxies.used }
   }
 
   /** Frees what is too old, and returns the time. Call it now and then, in case that nothing reports or reads. */
@@ -224,12 +235,14 @@ export class TrafficStore implements TrafficSink {
       const account = () => Quota.account(name)
       const accounts = {
         edges: account(),
+        deniedEdges: account(),
         bytes: account(),
         proxies: account(),
         edgeSeries: account(),
+        deniedSeries: account(),
         destinationSeries: account(),
       }
-      service = { name, edges: new Map(), accounts, inboundEdges: 0 }
+      service = { name, edges: new Map(), accounts }
       this.#services.set(name, service)
       this.#options.onNewService?.()
     }
@@ -261,8 +274,12 @@ export class TrafficStore implements TrafficSink {
       return
     }
     const { bytes } = this.#quotas
-    if (!bytes.allows(service.accounts.bytes, 1) || (edge === undefined && !this.#allowsEdge(service, sample))) {
-      this.#overLimit()
+    const resource = resourceOf(key)
+    const hasRoom = edge !== undefined || this.#quotas[resource].allows(service.accounts[resource], 1)
+    if (!hasRoom || !bytes.allows(service.accounts.bytes, 1)) {
+      // No allowed call is missing without a denial, and a stranger must not be able to mark every query.
+      if (sample.IsInbound) this.#options.onDropped?.('limit')
+      else this.#overLimit()
       return
     }
     edge ??= this.#newEdge(service, detached(key))
@@ -279,11 +296,9 @@ export class TrafficStore implements TrafficSink {
     this.#history.add(edge, tally)
   }
 
-  /** Others decide how many denied callers a service has, so those get only half of its edges. */
-  #allowsEdge(service: Service, { IsInbound }: TrafficSample): boolean {
-    const { perService } = (this.#options.limits ?? TRAFFIC_LIMITS).edges
-    if (IsInbound && service.inboundEdges >= perService / 2) return false
-    return this.#quotas.edges.allows(service.accounts.edges, 1)
+  #chargeEdge({ key, service }: Edge, amount: number): void {
+    const resource = resourceOf(key)
+    this.#quotas[resource].charge(service.accounts[resource], amount)
   }
 
   #newEdge(service: Service, key: string): Edge {
@@ -296,6 +311,7 @@ export class TrafficStore implements TrafficSink {
     const series = this.#totals.acquire(
       { Source, SourceDatacenter, Destination, DestinationDatacenter },
       service.accounts,
+      isInbound ? 'deniedSeries' : 'edgeSeries',
     )
     const id = ++this.#lastId
     const edge = {
@@ -313,9 +329,8 @@ export class TrafficStore implements TrafficSink {
     }
     series.edges.add(edge)
     service.edges.set(key, edge)
-    if (isInbound) service.inboundEdges++
     this.#edges.add(edge)
-    this.#quotas.edges.charge(service.accounts.edges, 1)
+    this.#chargeEdge(edge, 1)
     return edge
   }
 
@@ -345,10 +360,9 @@ export class TrafficStore implements TrafficSink {
     this.#quotas.bytes.charge(service.accounts.bytes, bytes)
     if (edge.bytes > 0) return
     service.edges.delete(edge.key)
-    if (edge.key.startsWith('<')) service.inboundEdges--
     this.#edges.delete(edge)
     this.#totals.release(edge.series, edge)
-    this.#quotas.edges.charge(service.accounts.edges, -1)
+    this.#chargeEdge(edge, -1)
     this.#forgetIfUnused(service)
   }
 

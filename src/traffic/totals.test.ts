@@ -78,6 +78,20 @@ test('edges beyond the limit are summed by destination, and then altogether', ()
   assert.deepEqual(values(fixture, 'requests_total'), expected, 'expired series are given back')
 })
 
+test("denied callers do not take the series of a service's own calls", () => {
+  const fixture = new StoreFixture({
+    edgeSeries: { perService: 1, total: 1 },
+    deniedSeries: { perService: 1, total: 9 },
+  })
+  fixture.store.reportDenials(
+    'web',
+    ['a', 'b', 'c'].map((caller) => sample(caller, { IsInbound: true, Denied: 1 })),
+  )
+  fixture.report('web', [sample('db')])
+  assert.deepEqual(values(fixture, 'requests_total'), ['web>db 1'])
+  assert.equal(fixture.store.prometheusText(EVERYTHING).match(/reporter="destination"/g)?.length, 2)
+})
+
 test('a token gets only the edges of which it may read both ends', () => {
   const fixture = new StoreFixture()
   fixture.report('web', [sample('api'), sample('secret')])

@@ -63,6 +63,8 @@ const labelsOf = (ends: EdgeEnds): string =>
 export interface SeriesLimits {
   /** Edges with a series of their own. */
   readonly edgeSeries: QuotaLimits
+  /** The same for edges that the callee reports first. Anyone who reaches its port can cause those. */
+  readonly deniedSeries: QuotaLimits
   /** Destinations with a series for the sum of their further callers. */
   readonly destinationSeries: QuotaLimits
 }
@@ -72,8 +74,12 @@ export class TrafficTotals {
   readonly #quotas: Readonly<Record<keyof SeriesLimits, Quota>>
   readonly #series = new Map<string, Series>()
 
-  constructor({ edgeSeries, destinationSeries }: SeriesLimits) {
-    this.#quotas = { edgeSeries: new Quota(edgeSeries), destinationSeries: new Quota(destinationSeries) }
+  constructor({ edgeSeries, deniedSeries, destinationSeries }: SeriesLimits) {
+    this.#quotas = {
+      edgeSeries: new Quota(edgeSeries),
+      deniedSeries: new Quota(deniedSeries),
+      destinationSeries: new Quota(destinationSeries),
+    }
   }
 
   all(): Iterable<Series> {
@@ -85,12 +91,17 @@ export class TrafficTotals {
    * each destination.
    *
    * @param accounts - those of the reporting service
+   * @param own - the quota for a series of the edge's own
    */
-  acquire(ends: EdgeEnds, accounts: Readonly<Record<keyof SeriesLimits, Account>>): Series {
+  acquire(
+    ends: EdgeEnds,
+    accounts: Readonly<Record<keyof SeriesLimits, Account>>,
+    own: 'edgeSeries' | 'deniedSeries',
+  ): Series {
     const toDestination = { ...ends, Source: OTHER, SourceDatacenter: OTHER }
     const rest = { ...toDestination, Destination: OTHER, DestinationDatacenter: OTHER }
     return (
-      this.#within(ends, this.#quotas.edgeSeries, accounts.edgeSeries) ??
+      this.#within(ends, this.#quotas[own], accounts[own]) ??
       this.#within(toDestination, this.#quotas.destinationSeries, accounts.destinationSeries) ??
       this.#series.get(labelsOf(rest)) ??
       this.#create(rest, () => {})
