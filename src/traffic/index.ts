@@ -3,6 +3,7 @@
  */
 
 export { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'
+export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
 export { isValidEnd, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
 export {

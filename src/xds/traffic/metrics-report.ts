@@ -4,9 +4,12 @@
  *
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
+import { GRPC_SERVER_ERRORS } from '#traffic'
 import { REPORTED_STATS } from './protocol.ts'
 
-type Stat = (typeof REPORTED_STATS)[keyof typeof REPORTED_STATS]
+/** Calls that ended with UNAVAILABLE, and with another server error, summed over all methods. */
+type GrpcStat = 'grpcUnavailable' | 'grpcErrors'
+type Stat = (typeof REPORTED_STATS)[keyof typeof REPORTED_STATS] | GrpcStat
 
 /** Counters are the increase since the previous report; `openConnections` is the current number. */
 export interface ClusterStats extends Record<Stat, number> {
@@ -26,14 +29,28 @@ const MAX_VALUE = 2 ** 40
 
 const PREFIX = 'cluster.'
 /**
+ * The grpc_stats filter counts calls in `<cluster>.grpc.<service>.<method>.<status>`. The client chooses the service and
+ * the method, and the server the status, so such a name can end like any other.
+ */
+const GRPC_INFIX = '.consul.grpc.'
+const GRPC_UNAVAILABLE = 14
+/**
  * How the names of the wanted statistics end. A trust domain ends in "consul", which also excludes the copies that
  * Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
-const ENDINGS = Object.entries(REPORTED_STATS).map(([name, stat]) => ({
-  stat,
-  bytes: Buffer.from(`.consul.${name}`),
-  nameBytes: name.length,
-}))
+const ENDINGS = [
+  ...Object.entries(REPORTED_STATS).map(([name, stat]) => ({
+    stat,
+    bytes: Buffer.from(`.consul.${name}`),
+    nameBytes: name.length,
+  })),
+  ...GRPC_SERVER_ERRORS.map((code) => ({
+    stat: code === GRPC_UNAVAILABLE ? ('grpcUnavailable' as const) : ('grpcErrors' as const),
+    bytes: Buffer.from(`.${code}`),
+    nameBytes: `${code}`.length,
+  })),
+]
+const isGrpc = (stat: Stat): stat is GrpcStat => stat === 'grpcErrors' || stat === 'grpcUnavailable'
 /** ENDINGS by their last byte. */
 const ENDINGS_BY_BYTE = Array.from({ length: 256 }, (_, byte) => ENDINGS.filter(({ bytes }) => bytes.at(-1) === byte))
 
@@ -95,7 +112,9 @@ class Cursor {
       while (at > 0 && name[from + at - 1] === bytes[at - 1]) at--
       if (at > 0 || from < start) continue
       const text = name.toString('utf8', start, stop - nameBytes - 1)
-      return text.startsWith(PREFIX) ? { stat, cluster: text.slice(PREFIX.length) } : undefined
+      const infix = text.indexOf(GRPC_INFIX)
+      if (!text.startsWith(PREFIX) || isGrpc(stat) !== infix >= 0) return undefined
+      return { stat, cluster: text.slice(PREFIX.length, infix < 0 ? text.length : infix + '.consul'.length) }
     }
     return undefined
   }
@@ -117,6 +136,10 @@ class Cursor {
 const noStats = (): ClusterStats => ({
   responses: 0,
   errors: 0,
+  gatewayTimeouts: 0,
+  timeouts: 0,
+  grpcUnavailable: 0,
+  grpcErrors: 0,
   attempts: 0,
   latency: 0,
   connections: 0,
@@ -135,35 +158,57 @@ const noStats = (): ClusterStats => ({
  */
 export function readMetricsReport(message: Buffer): Map<string, ClusterStats> {
   const clusters = new Map<string, ClusterStats>()
+  const grpcCounts: GrpcCount[] = []
   const cursor = new Cursor(message)
   const end = message.length
   while (cursor.at < end) {
     const tag = cursor.varint(end)
-    if (tag === TAG.family) readFamily(cursor, cursor.span(end), clusters)
+    if (tag === TAG.family) readFamily(cursor, cursor.span(end), clusters, grpcCounts)
     else cursor.skip(tag, end)
+  }
+  // These never add a cluster, because any caller can make an inbound method's name look like one.
+  for (const { cluster, stat, count } of grpcCounts) {
+    const stats = clusters.get(cluster)
+    if (stats) stats[stat] += count
   }
   return clusters
 }
 
+interface GrpcCount {
+  readonly cluster: string
+  readonly stat: GrpcStat
+  readonly count: number
+}
+
 /** Envoy writes the name first, so the rest of an unwanted statistic is not even read. */
-function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>): void {
+function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>, grpcCounts: GrpcCount[]): void {
   const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
   if (wanted === undefined) {
     cursor.at = end
     return
   }
   const { stat, cluster } = wanted
+  if (isGrpc(stat)) {
+    const count = readMetrics(cursor, end, noStats(), stat)[stat]
+    if (count > 0) grpcCounts.push({ cluster, stat, count })
+    return
+  }
   let stats = clusters.get(cluster)
   if (stats === undefined) {
     if (clusters.size >= MAX_REPORT_CLUSTERS) throw new Error(`it has more than ${MAX_REPORT_CLUSTERS} clusters`)
     stats = noStats()
     clusters.set(cluster, stats)
   }
+  readMetrics(cursor, end, stats, stat)
+}
+
+function readMetrics(cursor: Cursor, end: number, stats: ClusterStats, stat: Stat): ClusterStats {
   while (cursor.at < end) {
     const tag = cursor.varint(end)
     if (tag === TAG.metric) readMetric(cursor, cursor.span(end), stats, stat)
     else cursor.skip(tag, end)
   }
+  return stats
 }
 
 function readMetric(cursor: Cursor, end: number, stats: ClusterStats, stat: Stat): void {

@@ -24,6 +24,8 @@ export const MAX_REPORT_BYTES = 4 * 1024 * 1024
 export const REPORTED_STATS = {
   upstream_rq_completed: 'responses',
   upstream_rq_5xx: 'errors',
+  upstream_rq_504: 'gatewayTimeouts',
+  upstream_rq_timeout: 'timeouts',
   upstream_rq_total: 'attempts',
   upstream_rq_time: 'latency',
   upstream_cx_total: 'connections',

@@ -91,6 +91,25 @@ test("an aggregate cluster's responses are shared among its members by their att
   )
 })
 
+test('gRPC errors and timeouts count once, also in a report after that of their request', () => {
+  const errors = (stats: Record<string, number>) =>
+    samples({ [clusterOf('api')]: { upstream_rq_completed: 0, ...stats } })[0]?.Errors
+  assert.equal(errors({ 'grpc.a.B.Get.13': 1, 'grpc.a.B.Put.13': 2, 'grpc.a.B.Put.2': 4, 'grpc.a.B.Put.5': 8 }), 7)
+  assert.equal(errors({ upstream_rq_5xx: 2, 'grpc.a.B.Get.14': 3, 'grpc.a.B.Get.4': 1 }), 4)
+  assert.equal(errors({ upstream_rq_5xx: 2, upstream_rq_504: 2, upstream_rq_timeout: 3 }), 3)
+})
+
+test('the method or the status of a gRPC call cannot name another callee', () => {
+  const found = samples({
+    local_app: { [`grpc.x~${clusterOf('db')}.grpc.B.Get.12`]: 1 },
+    [clusterOf('api')]: { upstream_rq_completed: 1, [`grpc.B.Get.x~${clusterOf('db')}.upstream_rq_completed`]: 1 },
+  })
+  assert.deepEqual(
+    found.map(({ Peer, Requests, Errors }) => [Peer, Requests, Errors]),
+    [['api', 1, 0]],
+  )
+})
+
 test('a malformed report is rejected', () => {
   const valid = metricsReport({ [clusterOf('api')]: { upstream_rq_completed: 1 } })
   for (let end = 1; end < valid.length; end++)

@@ -34,8 +34,7 @@ export function samplesOf(
     else if (groups.get(callee.group)?.push({ stats, sample }) === undefined)
       groups.set(callee.group, [{ stats, sample }])
   }
-  for (const cluster of routed)
-    if (cluster.stats.responses > 0) shareResponses(cluster, groups.get(cluster.group) ?? [])
+  for (const cluster of routed) shareResponses(cluster, groups.get(cluster.group) ?? [])
   return samples
 }
 
@@ -54,11 +53,22 @@ const connectionSample = ({ service, datacenter }: Callee, stats: ClusterStats):
   Latency: [],
 })
 
+/**
+ * Envoy has no single count of failed requests, and those that it has overlap. Its own 503 or 504 for a gRPC call is also
+ * counted as UNAVAILABLE. A timeout is also counted as a 504, unless the response had begun. Where the overlap is not
+ * known, this takes the lower figure.
+ */
+const errorsOf = ({ errors, grpcUnavailable, grpcErrors, timeouts, gatewayTimeouts }: ClusterStats): number =>
+  Math.max(errors, grpcUnavailable) + grpcErrors + Math.max(0, timeouts - gatewayTimeouts)
+
 /** A slow response belongs to an attempt of an earlier report, which leaves only its bytes as a sign of its member. */
 const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
 
 function shareResponses(cluster: Member, members: readonly Member[]): void {
-  const { responses, errors, latency, quantiles } = cluster.stats
+  const { responses, latency, quantiles } = cluster.stats
+  const errors = errorsOf(cluster.stats)
+  // A response counts when it begins. Its time and its gRPC status may come in a later report.
+  if (responses === 0 && errors === 0 && latency === 0) return
   const points = latencyPoints(latency, quantiles)
   const weight = WEIGHTS.find((each) => members.some(({ stats }) => stats[each] > 0))
   if (weight === undefined) {
