@@ -184,7 +184,7 @@ export class Outbound {
 
   #forwardRequests(socket: Socket, open: OpenUpstream): void {
     const { clock, random, refused, traffic } = this.#dependencies
-    const timerFor = (cluster: string) => traffic.request(() => this.#firstCalleeOf(cluster))
+    const timerFor = (cluster: string) => traffic.request(() => this.#firstCalleeOf(cluster), open.upstream.Protocol)
     const context: RequestsContext = {
       clock,
       allows: () => {
@@ -194,7 +194,7 @@ export class Outbound {
         return false
       },
       denial: OVERFLOW_REPLY,
-      onDenied: (request) => timerFor(routeRequest(open.upstream, request, random).cluster).end(undefined, null, false),
+      onDenied: (request) => timerFor(routeRequest(open.upstream, request, random).cluster).failed(),
       destination: (request) => {
         const { cluster, ...route } = routeRequest(open.upstream, request, random)
         const dial = (signal: AbortSignal) => this.#connect(open.upstream, cluster, { signal, allowHalfOpen: false })

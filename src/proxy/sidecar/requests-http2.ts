@@ -47,9 +47,10 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
     if (!over) return sendLocalReply(stream, context.denial)
     stream.once('close', over)
     const destination = context.destination(call)
-    limitTime(stream, destination.timeoutMs, context.clock)
+    limitTime(stream, destination, context.clock)
     const onFailure = (error: unknown) => {
       if (stream.destroyed) return
+      if (!stream.closed) destination.timer?.failed()
       context.onError(error)
       sendLocalReply(stream, context.failure)
     }
@@ -74,15 +75,15 @@ async function forwardStream(
   stream.on('trailers', (last) => {
     lastOfCaller = outgoing(last)
   })
-  let status: number | undefined
-  let socket: Socket | undefined
   const { timer } = destination
   if (timer) {
     if (!stream.endAfterHeaders) stream.once('end', timer.sent)
-    stream.once('close', () => timer.end(status, socket, stream.rstCode === constants.NGHTTP2_NO_ERROR))
+    stream.once('close', () => {
+      if (stream.rstCode === constants.NGHTTP2_NO_ERROR) timer.completed()
+    })
   }
   const session = await sessions.to(destination)
-  socket = sessions.socketOf(session)
+  timer?.attempted(sessions.socketOf(session))
   if (stream.destroyed) return
   const requestHeaders = { ...headers, ':path': destination.target }
   const forwarded = session.request(outgoing(requestHeaders, destination.requestHeaders), {
@@ -98,20 +99,24 @@ async function forwardStream(
     if (stream.destroyed || stream.headersSent) return
     try {
       stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })
-      status = response[':status']
+      timer?.responded(response[':status'])
+      timer?.grpcStatus(response['grpc-status'])
       forwarded.pipe(stream)
     } catch {
       // Node accepts some status codes in a received response, but refuses to send those same codes.
+      if (!stream.closed) timer?.failed()
       stream.close(constants.NGHTTP2_PROTOCOL_ERROR)
     }
   })
   let trailers: OutgoingHttpHeaders = {}
   forwarded.on('trailers', (last) => {
     trailers = outgoing(last)
+    timer?.grpcStatus(last['grpc-status'])
   })
   stream.on('wantTrailers', () => endWith(stream, trailers))
   forwarded.on('wantTrailers', () => endWith(forwarded, lastOfCaller))
   forwarded.on('close', () => {
+    if (!hasResponse && !stream.closed && !stream.destroyed) timer?.failed()
     if (session.destroyed && !stream.headersSent) onFailure(new Error('the connection closed before the response'))
     else if (!stream.closed && forwarded.rstCode !== constants.NGHTTP2_NO_ERROR) stream.close(forwarded.rstCode)
   })
@@ -132,10 +137,11 @@ function endWith(stream: Http2Stream, trailers: OutgoingHttpHeaders): void {
 }
 
 /** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
-function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): void {
-  if (timeoutMs === 0) return
+function limitTime(stream: ServerHttp2Stream, destination: Destination, clock: Clock): void {
+  if (destination.timeoutMs === 0) return
   const start = () => {
-    const timer = clock.after(timeoutMs, () => {
+    const timer = clock.after(destination.timeoutMs, () => {
+      destination.timer?.failed()
       if (stream.headersSent) stream.close(constants.NGHTTP2_CANCEL)
       sendLocalReply(stream, TIMEOUT_REPLY)
     })

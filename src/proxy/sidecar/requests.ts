@@ -175,14 +175,13 @@ export class Http1Requests {
     }
     response.once('close', over)
     const destination = connection.context.destination(call)
-    limitTime(request, response, destination.timeoutMs, connection.context.clock)
-    const last: LastAttempt = { forwarded: undefined, status: undefined }
+    limitTime(request, response, destination, connection.context.clock)
     const { timer } = destination
     if (timer) {
       if (hasBody(request)) request.once('end', timer.sent)
-      response.once('close', () => timer.end(last.status, last.forwarded?.socket, response.writableFinished))
+      response.once('finish', timer.completed)
     }
-    proxyRequest(request, response, { served, destination, last, retries: hasBody(request) ? 0 : destination.retries })
+    proxyRequest(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
   }
 
   /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts the upgrade. */
@@ -200,18 +199,12 @@ export class Http1Requests {
     const destination = served.connection.context.destination(call)
     const upgrade = ['Connection', 'Upgrade', 'Upgrade', 'websocket']
     const forwarded = forward(request, served, destination, upgrade)
-    let { timer } = destination
     // A WebSocket counts when its handshake ends, and its lifetime is not a latency.
-    const count = (status?: number) => {
-      timer?.end(status, forwarded.socket, false)
-      timer = undefined
-    }
-    socket.once('close', () => {
-      count()
-      forwarded.destroy()
-    })
+    const { timer } = destination
+    let hasResponse = false
+    socket.once('close', () => forwarded.destroy())
     forwarded.on('upgrade', (upstreamResponse, local, first) => {
-      count(upstreamResponse.statusCode)
+      timer?.responded(upstreamResponse.statusCode)
       socket.write(`${headText(upstreamResponse, destination)}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
       socket.write(first)
       local.write(head)
@@ -222,21 +215,18 @@ export class Http1Requests {
       local.pipe(socket)
     })
     forwarded.on('response', (upstreamResponse) => {
-      count(upstreamResponse.statusCode)
+      hasResponse = true
+      timer?.responded(upstreamResponse.statusCode)
       socket.write(`${headText(upstreamResponse, destination)}Connection: close\r\n\r\n`)
       upstreamResponse.pipe(socket, { end: false })
       upstreamResponse.on('close', () => socket.destroySoon())
     })
-    forwarded.on('error', () => socket.destroy())
+    forwarded.on('error', () => {
+      if (!socket.destroyed && !hasResponse) timer?.failed()
+      socket.destroy()
+    })
     forwarded.end()
   }
-}
-
-/** The latest attempt to forward a request. */
-interface LastAttempt {
-  forwarded: ClientRequest | undefined
-  /** The status of the response that was passed to the client. */
-  status: number | undefined
 }
 
 /** Forwards a request to its destination and returns the response, with retries. */
@@ -246,14 +236,13 @@ function proxyRequest(
   way: {
     readonly served: ConnectionState
     readonly destination: Destination
-    readonly last: LastAttempt
     readonly retries: number
   },
 ): void {
-  const { served, destination, last, retries } = way
+  const { served, destination, retries } = way
+  const { timer } = destination
   const { context } = served.connection
   const forwarded = forward(request, served, destination, framingOf(request))
-  last.forwarded = forwarded
   response.once('close', () => forwarded.destroy())
   const retry = (status: number | undefined): boolean => {
     const isAgain = retries > 0 && destination.isRetried(status)
@@ -268,11 +257,12 @@ function proxyRequest(
       response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
     } catch (error) {
       // Node accepts some status codes and reason phrases in a received response, but refuses to send them.
+      timer?.failed()
       context.onError(error)
       request.socket.destroy()
       return
     }
-    last.status = upstreamResponse.statusCode
+    timer?.responded(upstreamResponse.statusCode)
     upstreamResponse.on('end', () => {
       if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(pairsOf(upstreamResponse.rawTrailers))
     })
@@ -282,6 +272,7 @@ function proxyRequest(
   forwarded.on('error', (error) => {
     if (response.destroyed || response.writableEnded) return
     if (!response.headersSent && retry(undefined)) return
+    if (!response.headersSent) timer?.failed()
     context.onError(error)
     // The request may have failed because a reused keep-alive connection to the destination had just closed. Close the
     // downstream connection too, so that the client may retry as it would without a proxy.
@@ -296,10 +287,13 @@ function proxyRequest(
 }
 
 /** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
-function limitTime(request: IncomingMessage, response: ServerResponse, timeoutMs: number, clock: Clock): void {
-  if (timeoutMs === 0) return
+function limitTime(request: IncomingMessage, response: ServerResponse, destination: Destination, clock: Clock): void {
+  if (destination.timeoutMs === 0) return
   request.once('end', () => {
-    const timer = clock.after(timeoutMs, () => {
+    // A response can end before its request does.
+    if (response.destroyed) return
+    const timer = clock.after(destination.timeoutMs, () => {
+      destination.timer?.failed()
       if (response.headersSent) request.socket.destroy()
       else sendLocalReply(response, TIMEOUT_REPLY)
     })
@@ -322,11 +316,12 @@ function forward(
   destination: Destination,
   more: readonly string[],
 ): ClientRequest {
-  const { name, target, requestHeaders } = destination
+  const { name, target, requestHeaders, timer } = destination
   const agent = agents.get(name) ?? new DestinationAgent(destination)
   agents.set(name, agent)
   const headers = [...applyHeaderModifiers(withoutConnectionHeaders(request.rawHeaders), requestHeaders), ...more]
-  return requestHttp({ agent, method: request.method ?? 'GET', path: target, headers, setHost: false })
+  const forwarded = requestHttp({ agent, method: request.method ?? 'GET', path: target, headers, setHost: false })
+  return timer ? forwarded.once('socket', timer.attempted) : forwarded
 }
 
 function hasBody({ headers }: IncomingMessage): boolean {

@@ -9,23 +9,28 @@ import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import { TrafficSample } from '#codec'
 import { parseServiceSpiffeId } from '#mesh'
-import { LatencySketch, MAX_REPORT_SAMPLES } from '#traffic'
+import { GRPC_SERVER_ERRORS, LatencySketch, MAX_REPORT_SAMPLES } from '#traffic'
 
 /** Each direction has its own half of a report, so that denied callers cannot displace the upstreams. */
 const MAX_PEERS = MAX_REPORT_SAMPLES / 2
 
-/** Measures one request. */
+/**
+ * Measures one request. It counts when its response begins or it fails, so a long stream counts while it is open, and a
+ * request that the caller cancels earlier does not count.
+ */
 export interface RequestTimer {
   /** Restarts the clock when the request's body has ended, because an upload is not the callee's latency. */
   sent(): void
-  /**
-   * Counts the request.
-   *
-   * @param status - of the callee's response; undefined if there was none
-   * @param socket - the connection that carried the last attempt, if any
-   * @param isComplete - whether the response ended normally, so that its latency is known
-   */
-  end(status: number | undefined, socket: object | null | undefined, isComplete: boolean): void
+  /** Notes the connection of the latest attempt, whose callee the request counts for. */
+  attempted(socket: object | undefined): void
+  /** The callee's final response has begun. */
+  responded(status: number | undefined): void
+  /** The response's headers or trailers have this `grpc-status`, if any. */
+  grpcStatus(value: unknown): void
+  /** The callee gave no response, or the request has timed out. */
+  failed(): void
+  /** The response has ended normally, so its latency is known. */
+  completed(): void
 }
 
 class PeerCounts {
@@ -79,18 +84,48 @@ export class TrafficMeter {
     countsIn(this.#callees, callee).counts.FailedConnections++
   }
 
-  /** @param intended - returns the callee to blame if the request gets no connection */
-  request(intended: () => string): RequestTimer {
+  /**
+   * @param intended - returns the callee to blame if the request gets no connection
+   * @param protocol - the upstream's; as in Envoy, gRPC statuses count only if it is `grpc`
+   */
+  request(intended: () => string, protocol: string): RequestTimer {
     let startMs = this.#clock.nowMs()
+    let callee: string | undefined
+    let isCounted = false
+    let isError = false
+    let isMeasured = false
+    // Reports are taken while a request is in progress, so the callee's counts cannot be kept.
+    const peer = () => {
+      callee ??= intended()
+      return countsIn(this.#callees, callee)
+    }
+    const count = (hasFailed: boolean) => {
+      const { counts } = peer()
+      if (!isCounted) counts.Requests++
+      if (hasFailed && !isError) counts.Errors++
+      isCounted = true
+      isError ||= hasFailed
+    }
     return {
       sent: () => {
         startMs = this.#clock.nowMs()
       },
-      end: (status, socket, isComplete) => {
-        const { counts, latency } = countsIn(this.#callees, (socket && this.#calleeOf.get(socket)) || intended())
-        counts.Requests++
-        if (status === undefined || status >= 500) counts.Errors++
-        if (status !== undefined && isComplete) latency.add(this.#clock.nowMs() - startMs)
+      attempted: (socket) => {
+        callee = socket && this.#calleeOf.get(socket)
+      },
+      responded: (status) => {
+        isMeasured = true
+        count(status === undefined || status >= 500)
+      },
+      grpcStatus: (value) => {
+        if (protocol === 'grpc' && GRPC_SERVER_ERRORS.includes(Number(value))) count(true)
+      },
+      failed: () => {
+        isMeasured = false
+        count(true)
+      },
+      completed: () => {
+        if (isMeasured) peer().latency.add(this.#clock.nowMs() - startMs)
       },
     }
   }
