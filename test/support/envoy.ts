@@ -38,8 +38,8 @@ interface Registered {
   readonly token?: string
   /** Loopback port of a DNS server to use instead of the system resolvers. */
   readonly dnsPort?: number
-  /** Whether Envoy gets the product's bootstrap, which reports traffic. */
-  readonly reports?: boolean
+  /** Whether Envoy gets the product's bootstrap, which reports traffic; `on-request` only when `/stats` is read. */
+  readonly reports?: boolean | 'on-request'
 }
 
 /** Builds the Envoy bootstrap: the node identity and the xDS server. */
@@ -80,7 +80,8 @@ function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: numbe
 }
 
 /** The bootstrap of `hanse connect envoy`, with faster reports and a runtime that the admin API can change. */
-function reportingBootstrap({ id, node, token = '' }: Registered, datacenter: string, xds: number, admin: number) {
+function reportingBootstrap(proxy: Registered, datacenter: string, xds: number, admin: number) {
+  const { id, node, token = '', reports } = proxy
   const built = buildBootstrap({
     ...{ proxyId: id, service: id, datacenter, ...(node === undefined ? {} : { node }) },
     server: { at: { host: '127.0.0.1', port: xds }, token },
@@ -94,7 +95,8 @@ function reportingBootstrap({ id, node, token = '' }: Registered, datacenter: st
     },
   })
   const layers = [...(built.layered_runtime?.layers ?? []), { name: 'admin', admin_layer: {} }]
-  return { ...built, layered_runtime: { layers } }
+  const flush = reports === 'on-request' ? { stats_flush_interval: undefined, stats_flush_on_admin: true } : {}
+  return { ...built, ...flush, layered_runtime: { layers } }
 }
 
 const RESOLVER = 'envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig'
