@@ -24,7 +24,7 @@ const collect: () => void = runInNewContext('gc')
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 const MIB = 1 << 20
-/** Each test sends at least three times as much. */
+/** Each test sends about three times as much, or more. */
 const NOISE_BYTES = 6 * MIB
 const PADDING = field(15, Buffer.alloc(4_000_000))
 const text = (number: number, value: string) => field(number, Buffer.from(value))
@@ -37,15 +37,16 @@ function usedBytes(): number {
   return heapUsed + external
 }
 
-async function keepsAtMost(bytes: number, send: () => Promise<unknown>): Promise<void> {
+async function keepsNothing(send: () => Promise<unknown>): Promise<void> {
   // The second collection waits until the first one has freed its buffers.
   collect()
   const before = usedBytes()
   await send()
-  await eventually('the memory is freed', () => {
+  const check = () => {
     const kept = usedBytes() - before
-    assert.ok(kept < bytes, `${Math.round(kept / MIB)} MiB are kept`)
-  })
+    assert.ok(kept < NOISE_BYTES, `${Math.round(kept / MIB)} MiB are kept`)
+  }
+  await eventually('the memory is freed', check, { pollMs: 250 })
 }
 
 test('bad traffic reports', async (context) => {
@@ -123,7 +124,7 @@ test('bad traffic reports', async (context) => {
     const valid = { Peer: 'new', Requests: 1 }
     const padded = (...Samples: readonly object[]) =>
       JSON.stringify({ Samples: [valid, { Peer: 'x'.repeat(0.9 * MIB) }, ...Samples] })
-    await keepsAtMost(NOISE_BYTES, async () => {
+    await keepsNothing(async () => {
       for (let round = 0; round < 6; round++) {
         assert.match(await put('web', padded({ Peer: 'x'.repeat(0.11 * MIB) })), /^413 /)
         assert.match(await put('web', padded().slice(0, -1)), /^400 /)
@@ -135,7 +136,7 @@ test('bad traffic reports', async (context) => {
   })
 
   await context.test('the store keeps a name, but not the report that it came in', async () => {
-    await keepsAtMost(NOISE_BYTES, async () => {
+    await keepsNothing(async () => {
       for (let round = 0; round < 24; round++) {
         const Samples = [`a-long-enough-name-${round}`, 'x'.repeat(0.9 * MIB)].map((Peer) => ({ Peer, Requests: 1 }))
         assert.match(await put('web', JSON.stringify({ Samples })), /^200 /)
@@ -147,7 +148,7 @@ test('bad traffic reports', async (context) => {
     const session = sessionOf(each)
     const before = stored()
     const truncated = Buffer.from([0x12, 0x7f])
-    await keepsAtMost(NOISE_BYTES, async () => {
+    await keepsNothing(async () => {
       for (const path of [METRICS_PATH, ACCESS_LOG_PATH, METRICS_PATH, ACCESS_LOG_PATH]) {
         assert.equal(await statusOf(session, path, from('web'), PADDING, truncated), GRPC_STATUS.invalidArgument)
         assert.equal(await statusOf(session, path, from('web'), PADDING, PADDING), GRPC_STATUS.resourceExhausted)
@@ -156,11 +157,22 @@ test('bad traffic reports', async (context) => {
     assert.equal(stored(), before)
   })
 
+  await context.test('the names of clusters are not kept', async (each) => {
+    const session = sessionOf(each)
+    await keepsNothing(async () => {
+      for (let round = 0; round < 9; round++) {
+        const names = Array.from({ length: 2_000 }, (_, at) => `${'x'.repeat(950)}-${round}-${at}.consul`)
+        const report = metricsReport(Object.fromEntries(names.map((name) => [name, { upstream_cx_total: 1 }])))
+        assert.equal(await statusOf(session, METRICS_PATH, from('web'), report), GRPC_STATUS.ok)
+      }
+    })
+  })
+
   await context.test('the start of the next report does not keep the previous one', async (each) => {
     const session = sessionOf(each)
     const bytes = Buffer.concat([framed(Buffer.concat([from('web'), PADDING])), Buffer.alloc(1)])
     const reports = each.mock.method(agent.core.traffic!, 'report').mock
-    await keepsAtMost(NOISE_BYTES, async () => {
+    await keepsNothing(async () => {
       for (let count = 0; count < 6; count++) await written(open(session, METRICS_PATH), bytes)
       await eventually('the server has read all reports', () => assert.equal(reports.callCount(), 6))
       // The mock's records refer to the stack of each call.
@@ -173,7 +185,7 @@ test('bad traffic reports', async (context) => {
     await once(session, 'localSettings')
     const unfinished = framed(PADDING).subarray(0, -1)
     const announced = unfinished.subarray(0, 5)
-    await keepsAtMost(NOISE_BYTES, async () => {
+    await keepsNothing(async () => {
       for (let count = 0; count < 6; count++) await written(open(session, METRICS_PATH), unfinished)
       // These smaller reports need the whole memory budget, so the server ends the streams above.
       announced.writeUInt32BE(PADDING.length - 1, 1)

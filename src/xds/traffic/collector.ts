@@ -1,7 +1,7 @@
 /**
  * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
  */
-import { type Clock, HanseError } from '#base'
+import { type Clock, HanseError, type Timer } from '#base'
 import { entrySource, findQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
@@ -27,7 +27,8 @@ export interface CollectorDependencies {
 export class EnvoyCollector {
   readonly #dependencies: CollectorDependencies
   readonly #callees = new Map<string, Callee | undefined>()
-  #calleesUntilMs = 0
+  /** A timer empties `#callees`, because its names come from reports, and no further report may arrive. */
+  #expiry: Timer | undefined
 
   constructor(dependencies: CollectorDependencies) {
     this.#dependencies = dependencies
@@ -42,14 +43,17 @@ export class EnvoyCollector {
       onGateway?.(proxy, clusters)
       return
     }
-    if (clock.nowMs() >= this.#calleesUntilMs || this.#callees.size >= CALLEES.max) {
-      this.#callees.clear()
-      this.#calleesUntilMs = clock.nowMs() + CALLEES.ttlMs
-    }
+    if (this.#callees.size >= CALLEES.max) this.#callees.clear()
+    this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
     // The callers of a terminating gateway have already counted what it forwards.
     const samples = service.Kind === 'terminating-gateway' ? [] : samplesOf(clusters, (name) => this.#calleeOf(name))
     sink.report({ service: serviceOfProxy(service), proxy: proxyKey(node, service.ID) }, samples)
     this.#reportAdditional(proxy)
+  }
+
+  readonly #forgetCallees = (): void => {
+    this.#callees.clear()
+    this.#expiry = undefined
   }
 
   /** A shared sidecar calls as its first service. Its other services make no calls, but are not silent either. */
