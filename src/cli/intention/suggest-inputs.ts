@@ -2,7 +2,7 @@
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
 import { messageOf } from '#base'
-import { type ApiResource, listOf, SERVICES } from '#client'
+import { type ApiResource, listOf } from '#client'
 import {
   KubernetesRoute,
   KubernetesService,
@@ -58,9 +58,6 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
     return []
   }
   const Traffic = await readTraffic(agent, { window })
-  // The summary has no trace of the calls to a service that the token may not read.
-  if ((await agent.getFiltered('Error listing services', SERVICES)).isFiltered)
-    Warnings.push('the token may not read all services, so the output does not allow the calls to the others')
   const calling = new Set((Traffic.Edges ?? []).map(({ SourceDatacenter }) => SourceDatacenter))
   const routes = (Traffic.Datacenters ?? [])
     .filter(({ Datacenter, Status }) => calling.has(Datacenter) && ['ok', 'partial'].includes(Status))

@@ -38,7 +38,7 @@ export function trafficWarnings(
   const hidden = new Set(edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayName(Destination)))
   const warnings = [
     ...(edges.length === 0 ? ['no calls were observed'] : []),
-    ...summaries.flatMap(({ Datacenters }) => (Datacenters ?? []).flatMap(coverageGaps)),
+    ...summaries.flatMap(coverageGaps),
     ...(hidden.size === 0
       ? []
       : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),

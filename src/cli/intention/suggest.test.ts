@@ -53,13 +53,12 @@ test('the suggested intentions allow the observed calls after the switch to defa
   const rules = 'service "shop_api" { policy = "read" } mesh = "read"'
   await succeed('acl policy create -name=team -rules=-', rules)
   const token = JSON.parse((await succeed('acl token create -policy-name=team -format=json')).stdout).SecretID
-  await succeed('services register -name=db')
-  await eventually('db is in the catalog', async () => /^db$/m.test((await succeed('catalog services')).stdout))
   const limited = await hanse('intention suggest', { token })
   assert.equal(limited.status, 2)
   assert.match(limited.stderr, /^WARNING: the token may not read some callers of shop\/api/m)
   assert.match(limited.stderr, /^WARNING: the token may not read all services/m)
   assert.doesNotMatch(limited.stdout, /web/)
+  assert.match((await hanse('traffic', { token: '' })).stdout, /^No calls .*\n\nthe token may not read all services/)
 
   const folder = mkdtempSync(join(tmpdir(), 'hanse-suggest-'))
   context.after(() => rmSync(folder, { recursive: true }))

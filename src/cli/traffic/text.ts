@@ -51,7 +51,7 @@ function figureCells(figures: TrafficFigures): readonly string[] {
 }
 
 /** Says why a datacenter's calls are missing, completely or in part. */
-export function coverageGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
+function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
   const silent = (SilentServices ?? []).map(displayName)
   const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
   const share = Status === 'partial' ? 'some calls' : 'the calls'
@@ -64,6 +64,19 @@ export function coverageGaps({ Datacenter, Status, Detail, SilentServices, IsTru
           `calls are missing from services with a proxy that does not report: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
         ]),
   ].map((text) => `${Datacenter}: ${text}`)
+}
+
+/** Says which calls are missing from a summary, and why. */
+export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
+  const all = Datacenters ?? []
+  const filtered = all.filter(({ IsFiltered }) => IsFiltered).map(({ Datacenter }) => Datacenter)
+  const where = filtered.length < all.length ? ` in ${filtered.join(', ')}` : ''
+  return [
+    ...all.flatMap(datacenterGaps),
+    ...(filtered.length === 0
+      ? []
+      : [`the token may not read all services${where}, so calls to the others are missing`]),
+  ]
 }
 
 /** Names the datacenters that began to collect during the period. */
@@ -100,6 +113,6 @@ export function trafficText(summary: TrafficSummary, view: 'services' | 'edges')
     rows.length === 0
       ? `No calls from ${period}.`
       : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
-  const notes = [...(summary.Datacenters ?? []).flatMap(coverageGaps), ...lateStarts(summary)]
+  const notes = [...coverageGaps(summary), ...lateStarts(summary)]
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
 }

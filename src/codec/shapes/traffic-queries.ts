@@ -54,8 +54,9 @@ export const DatacenterTrafficPart = struct('DatacenterTrafficPart', {
   SilentServices: list(string),
   IsTruncated: bool,
   AllowsWithoutIntention: bool,
-  /** Whether the request was anonymous, and the anonymous token may not read every service. */
-  IsFilteredAsAnonymous: bool,
+  IsFiltered: bool,
+  /** Whether the datacenter applied the anonymous token. */
+  IsAnonymous: bool,
   Tallies: list(EdgeTally),
 })
 export type DatacenterTrafficPart = ReturnType<typeof DatacenterTrafficPart.of>

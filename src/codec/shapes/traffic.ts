@@ -118,6 +118,8 @@ export const TrafficCoverage = struct('TrafficCoverage', {
   SilentServices: list(string),
   /** Whether a limit has dropped edges in the period. */
   IsTruncated: bool,
+  /** Whether the token may not read every service. The calls to the others leave no trace in the response. */
+  IsFiltered: bool,
   /** Whether this is the datacenter of the server that was asked. */
   IsLocal: bool,
   /** What the datacenter does with calls that match no intention: `allow` or `deny`. Empty if it did not respond. */

@@ -63,9 +63,11 @@ export async function gather(
     ),
   )
   // Another datacenter may grant the token more than this one does, and the permissions may have changed meanwhile.
-  const view = new Visibility(await context.currentPermissions(), query)
+  const permissions = await context.currentPermissions()
+  const view = new Visibility(permissions, query)
   const coverage = contributions.map(({ coverage: each }) => ({
     ...each,
+    IsFiltered: each.IsFiltered || !permissions.allows.serviceReadAll(),
     SilentServices: (each.SilentServices ?? []).filter((service) => view.canRead(service)),
   }))
   const firstSinceMs = new Map(contributions.map((each) => [each.coverage.Datacenter, each.firstSinceMs]))
@@ -113,7 +115,7 @@ function accepted(
   { BoundsMs }: TrafficPartRequest,
   part: DatacenterTrafficPart,
 ): Contribution {
-  const isForbidden = part.IsFilteredAsAnonymous && permissions.authenticated
+  const isForbidden = part.IsFiltered && part.IsAnonymous && permissions.authenticated
   const status = STATUSES.includes(part.Status) ? part.Status : 'partial'
   const silent = (part.SilentServices ?? []).filter((service) => isValidEnd(service, datacenter))
   const coverage = TrafficCoverage.of({
@@ -124,6 +126,7 @@ function accepted(
     Proxies: part.Proxies,
     SilentServices: silent.slice(0, MAX_SILENT_SERVICES),
     IsTruncated: part.IsTruncated,
+    IsFiltered: part.IsFiltered,
     IsLocal: datacenter === here,
     DefaultIntentionPolicy: part.AllowsWithoutIntention ? 'allow' : 'deny',
   })

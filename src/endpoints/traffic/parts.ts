@@ -135,7 +135,8 @@ export function datacenterPart(context: CallContext, args: TrafficPartRequest): 
       SilentServices: silent.slice(0, MAX_SILENT_SERVICES),
       IsTruncated: isTooLarge || parts.some(({ IsTruncated }) => IsTruncated),
       AllowsWithoutIntention,
-      IsFilteredAsAnonymous: !permissions.authenticated && !permissions.allows.serviceReadAll(),
+      IsFiltered: !permissions.allows.serviceReadAll(),
+      IsAnonymous: !permissions.authenticated,
       Tallies: tallies.slice(0, args.MaxTallies),
     })
   })

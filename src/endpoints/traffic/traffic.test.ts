@@ -191,6 +191,16 @@ test('a token sees no name that it may not read, even by filtering or where it h
   assert.deepEqual(edgesOf(await mesh.summary({ Token: TOKEN })), [], 'a shared result does not outlive a permission')
 })
 
+test('a datacenter is marked if either it or the asked one hides services from the token', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'], ACLS)
+  await mesh.grant('dc1', READS_ALL)
+  await mesh.grant('dc2', `${READS_ALL} service "db" { policy = "deny" }`)
+  const filtered = async (at: string) =>
+    (await mesh.summary({ Token: TOKEN }, at)).Datacenters?.map(({ IsFiltered }) => IsFiltered)
+  assert.deepEqual(await filtered('dc1'), [false, true])
+  assert.deepEqual(await filtered('dc2'), [true, true])
+})
+
 test('a local token stays in its datacenter, and the others are marked', async (context) => {
   const mesh = await world(context, ['dc1', 'dc2'], ACLS)
   await mesh.grant('dc1', READS_ALL, true)
