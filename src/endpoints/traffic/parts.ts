@@ -114,7 +114,8 @@ function askServers(context: CallContext, args: TrafficPartRequest): Promise<Out
 export function datacenterPart(context: CallContext, args: TrafficPartRequest): Promise<DatacenterTrafficPart> {
   return queriesOf(context).datacenterParts.run(resultKey(context, args), clientOf(context), async () => {
     const { state, permissions, allowsWithoutIntention: AllowsWithoutIntention } = context
-    const outcomes = await askServers(context, args)
+    // The order decides which tallies a limit drops, so it must not depend on which server asks.
+    const outcomes = (await askServers(context, args)).sort((one, other) => (one.server < other.server ? -1 : 1))
     const parts = outcomes.flatMap((each) => ('part' in each ? [each.part] : []))
     const missing = outcomes.flatMap((each) => ('problem' in each ? [each] : []))
     if (parts.length === 0 && missing.every(({ problem }) => problem === DISABLED)) {
@@ -128,7 +129,7 @@ export function datacenterPart(context: CallContext, args: TrafficPartRequest): 
     const problems = missing.map(({ server, problem }) => `server ${server}: ${problem}`)
     return DatacenterTrafficPart.of({
       Status: missing.length === 0 ? 'ok' : 'partial',
-      Detail: problems.sort().join('; '),
+      Detail: problems.join('; '),
       SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
       FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
       Proxies: proxies,

@@ -15,6 +15,7 @@ import {
   FederationState,
   Node,
   NodeService,
+  ServerTrafficPart,
   TrafficPartRequest,
   TrafficRequest,
   TrafficSample,
@@ -22,6 +23,7 @@ import {
 } from '#codec'
 import { proxyKey, TrafficStore } from '#traffic'
 import { callOperation } from '../operation.ts'
+import type { DatacenterServer, ServersPort } from '../ports.ts'
 import { type FederationOptions, federation } from '../testing/fixture.ts'
 import { DATACENTER_TIMEOUT_MS } from './gather.ts'
 import { TrafficQueries } from './query-state.ts'
@@ -41,6 +43,7 @@ async function world(context: TestContext, names: readonly string[], options: Fe
     return {
       traffic: stores.get(datacenter),
       trafficQueries: new TrafficQueries({ clock, metrics: new Metrics(), runsConsul }),
+      ...options.ports?.(datacenter),
     }
   }
   const all = await federation(names, { ...options, clock, ports })
@@ -319,4 +322,24 @@ test('a request of another datacenter is bounded', async (context) => {
   }
   const { Tallies, IsTruncated } = await endpoints.call(datacenterTraffic, ask([0, mesh.clock.wallMs()]))
   assert.deepEqual([Tallies?.length, IsTruncated], [1, true])
+})
+
+test('a limit drops the same edges, whichever server of the datacenter is asked', async (context) => {
+  const ends = { SourceDatacenter: 'dc1', Destination: 'db', DestinationDatacenter: 'dc1' }
+  const known = ['s1', 's2'].map((name) => ({ name, status: 'alive' }) as DatacenterServer)
+  for (const own of known) {
+    // Each server has one edge, from a service with the server's name.
+    const servers: Partial<ServersPort> = {
+      now: () => known,
+      isOwn: (server) => server === own,
+      call: async ({ name }) =>
+        encode(ServerTrafficPart, ServerTrafficPart.of({ Tallies: [EdgeTally.of({ ...ends, Source: name })] })),
+    }
+    const mesh = await world(context, ['dc1'], { ports: () => ({ servers: servers as ServersPort }) })
+    mesh.report('dc1', own.name, [{ Peer: 'db', Requests: 1 }])
+    mesh.clock.advance(1_000)
+    const request = TrafficPartRequest.of({ BoundsMs: [0, mesh.clock.wallMs()], MaxTallies: 1 })
+    const { Tallies, IsTruncated } = await mesh.all.of('dc1').endpoints.call(datacenterTraffic, request)
+    assert.deepEqual([Tallies?.map(({ Source }) => Source), IsTruncated], [['s1'], true])
+  }
 })
