@@ -167,6 +167,16 @@ test('a rate omits the time before the datacenters that saw the calls began to c
   )
 })
 
+test('a steady load has its rate in a window that is no multiple of the report interval', async (context) => {
+  const mesh = await world(context, ['dc1'])
+  for (let second = 0; second < 20; second++) {
+    if (second % 5 === 0) mesh.report('dc1', 'web', [{ Peer: 'db', Requests: 50 }])
+    mesh.clock.advance(1_000)
+    const { Edges } = await mesh.summary({ WindowMs: 7_000 })
+    if (second >= 10) assert.equal(Edges?.[0]?.Figures.RequestsPerSecond, 10)
+  }
+})
+
 test('a period ends when asked, and never reaches back beyond the last hour', async (context) => {
   const mesh = await world(context, ['dc1', 'dc2'])
   const EndMs = mesh.clock.wallMs()

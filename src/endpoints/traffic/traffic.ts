@@ -100,7 +100,9 @@ function periodOf(context: CallContext, args: TrafficRequest): [nowMs: number, w
   const endMs = Math.min(EndMs || nowMs, nowMs)
   const keptMs = MAX_WINDOW_MS - (nowMs - endMs)
   if (keptMs <= 0) throw invalid('the end is more than an hour ago, and the servers keep only the last hour')
-  return [nowMs, Math.min(WindowMs, keptMs), endMs]
+  // Seven seconds hold one report of a proxy or two, so its rate would be 29 % too low or 43 % too high.
+  const windowMs = Math.ceil(WindowMs / REPORT_INTERVAL_MS) * REPORT_INTERVAL_MS
+  return [nowMs, Math.min(windowMs, keptMs), endMs]
 }
 
 type Starts = Gathered['firstSinceMs']
