@@ -54,6 +54,18 @@ function entryLinks(entry: ConfigEntry): Link[] {
   return links(entry.Name, targets, false)
 }
 
+/** Returns the case-folded name of the entry's service if the entry sends all of its calls to other services. */
+function forwardedName(entry: ConfigEntry): string[] {
+  if (entry.Kind !== 'service-resolver' && entry.Kind !== 'service-splitter') return []
+  const own = foldCase(entry.Name)
+  const isOther = (service = '') => service !== '' && foldCase(service) !== own
+  const forwardsAll =
+    entry.Kind === 'service-resolver'
+      ? isOther(entry.Redirect?.Service)
+      : (entry.Splits ?? []).every(({ Service, Weight }) => Weight === 0 || isOther(Service))
+  return forwardsAll ? [own] : []
+}
+
 /** A flat name does not show the caller's namespace, so any consumer route may apply to it. */
 const mayBeIn = (name: string, namespace: string): boolean =>
   namespace === '' || [DEFAULT_NAMESPACE, namespace].includes(splitQualifiedName(name).namespace)
@@ -88,7 +100,10 @@ function closure(start: Iterable<string>, next: (key: string) => readonly string
   return found
 }
 
-/** Returns a function that lists the other services that a caller of `callee` needs to be allowed to call. */
+/**
+ * Returns a function that lists the other services that a caller of `callee` needs to be allowed to call. A service that
+ * has both reasons is listed twice.
+ */
 export function relatedServicesLookup(
   entries: readonly ConfigEntry[],
   routes: readonly DatacenterRoutes[],
@@ -99,14 +114,18 @@ export function relatedServicesLookup(
   ]
   const incoming = Map.groupBy(links, ({ to }) => foldCase(to))
   const outgoing = Map.groupBy(links, ({ from }) => foldCase(from))
+  const forwarding = new Set(entries.flatMap(forwardedName))
   return (caller, callee) => {
     const usable = (found: readonly Link[] = []) => found.filter(({ appliesTo }) => appliesTo?.(caller) ?? true)
     const automatic = (found?: readonly Link[]) => usable(found).filter(({ isConditional }) => !isConditional)
     const dialed = closure([callee], (key) => usable(incoming.get(key)).map(({ from }) => from))
     const splits = closure([callee], (key) => automatic(incoming.get(key)).map(({ from }) => from))
     const targets = closure(splits.values(), (key) => automatic(outgoing.get(key)).map(({ to }) => to))
-    return [...new Map([...targets, ...dialed])]
-      .filter(([key]) => key !== foldCase(callee) && !key.startsWith(RULE_PREFIX))
-      .map(([key, name]) => ({ name, reason: dialed.has(key) ? 'dialed' : 'alternative' }))
+    const listed = (names: Iterable<[string, string]>, reason: RelatedService['reason']) =>
+      [...names]
+        .filter(([key]) => key !== foldCase(callee) && !key.startsWith(RULE_PREFIX))
+        .map(([, name]) => ({ name, reason }))
+    const receiving = [...targets].filter(([key]) => !(dialed.has(key) && forwarding.has(key)))
+    return [...listed(receiving, 'alternative'), ...listed(dialed, 'dialed')]
   }
 }

@@ -125,6 +125,16 @@ test('a routed call also needs the dialed service and the other targets of split
   assert.deepEqual(added(suggest([edge('web', 'v1')], entries, 'allow', { observedOnly: true })), ['web>v1'])
 })
 
+test('a service that has failed over keeps its requests when it recovers', () => {
+  const guarded = intentions('api', { Name: 'web', Permissions: NO_ADMIN })
+  const after = (kind: string, fields: object) =>
+    added(suggest([edge('web', 'spare')], [guarded, entry(kind, 'api', fields)]))
+  assert.deepEqual(after('service-resolver', { Failover: { '*': { Service: 'spare' } } }), ['web>api', 'web>spare'])
+  const Splits = [{ Weight: 99, Service: 'spare' }, { Weight: 1 }]
+  assert.deepEqual(after('service-splitter', { Splits }), ['web>api', 'web>spare'])
+  assert.deepEqual(after('service-resolver', { Redirect: { Service: 'spare' } }), ['web>spare'])
+})
+
 test('a Gateway API route implies calls only for the callers that it applies to', () => {
   const Backends = ['v1', 'v2'].map((Service) => ({ Target: { Service }, Weight: 1 }))
   const route = (fields: object) => ({

@@ -153,7 +153,7 @@ function descriptionOf({ reason, observed, destination }: NeededCall): string {
   if (reason === 'observed') return ''
   return reason === 'dialed'
     ? `Inferred: ${destination} routes calls to ${observed}`
-    : `Inferred: calls to ${observed} can be split or fail over to ${destination}`
+    : `Inferred: ${destination} shares a split or failover with ${observed}`
 }
 
 /** Returns the source that an allowed call needs, or undefined if the intention that allows it now is enough. */
