@@ -58,9 +58,9 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
     return []
   }
   const Traffic = await readTraffic(agent, { window })
-  const calling = new Set((Traffic.Edges ?? []).map(({ SourceDatacenter }) => SourceDatacenter))
+  // A datacenter without calls now may have some in the saved traffic.
   const routes = (Traffic.Datacenters ?? [])
-    .filter(({ Datacenter, Status }) => calling.has(Datacenter) && ['ok', 'partial'].includes(Status))
+    .filter(({ Status }) => ['ok', 'partial'].includes(Status))
     .map(({ Datacenter }) =>
       agent
         .get(`failed to read the Gateway API routes of ${Datacenter}`, GATEWAY_API, { dc: Datacenter })

@@ -4,7 +4,7 @@
 import type { TrafficSummary } from '#codec'
 import type { IntentionSuggestion, NeededCall, SuggestedSource } from '#mesh'
 import { columns } from '../columns.ts'
-import { coverageGaps, displayName, lateStarts, periodText } from '../traffic/text.ts'
+import { coverageGaps, displayName, lateStarts, lateStartText, periodText } from '../traffic/text.ts'
 
 /** Periods that are closer than a proxy's report interval count as one. */
 const MAX_GAP_MS = 5_000
@@ -14,11 +14,11 @@ export interface Period {
   readonly EndMs: number
 }
 
-/** Returns the periods in which a datacenter was collecting, merged and in order. */
+/** Returns the periods in which all datacenters that responded were collecting, merged and in order. */
 export function observedPeriods(summaries: readonly TrafficSummary[]): readonly Period[] {
   const periods = summaries.map(({ StartMs, EndMs, Datacenters }) => {
-    const since = (Datacenters ?? []).map(({ SinceMs }) => SinceMs).filter((ms) => ms > 0)
-    return { StartMs: Math.min(Math.max(StartMs, since.length > 0 ? Math.min(...since) : 0), EndMs), EndMs }
+    const since = (Datacenters ?? []).map(({ SinceMs }) => SinceMs)
+    return { StartMs: Math.min(Math.max(StartMs, ...since), EndMs), EndMs }
   })
   const merged: Period[] = []
   for (const period of periods.sort((a, b) => a.StartMs - b.StartMs)) {
@@ -31,14 +31,18 @@ export function observedPeriods(summaries: readonly TrafficSummary[]): readonly 
 
 /** Lists the reasons why a call that works now may fail after the switch, or a denied one may succeed. */
 export function trafficWarnings(
-  summaries: readonly TrafficSummary[],
+  summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   { jwtChanges, widened }: IntentionSuggestion,
 ): string[] {
   const edges = summaries.flatMap(({ Edges }) => Edges ?? [])
   const hidden = new Set(edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayName(Destination)))
+  const [current, ...saved] = summaries
+  const gaps = coverageGaps(current)
+  const savedGaps = saved.flatMap(coverageGaps).filter((gap) => !gaps.includes(gap))
   const warnings = [
     ...(edges.length === 0 ? ['no calls were observed'] : []),
-    ...summaries.flatMap(coverageGaps),
+    ...gaps,
+    ...savedGaps.map((gap) => `in the saved traffic, ${gap}`),
     ...(hidden.size === 0
       ? []
       : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),
@@ -76,11 +80,11 @@ function section(title: string, titles: readonly string[], rows: readonly (reado
 
 export function reportText(
   suggestion: IntentionSuggestion,
-  [current, ...saved]: readonly [TrafficSummary, ...TrafficSummary[]],
+  summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   warnings: readonly string[],
 ): string {
   const { entries, denied, unused, allowAll } = suggestion
-  const periods = observedPeriods([current, ...saved]).map(({ StartMs, EndMs }) => periodText(StartMs, EndMs))
+  const periods = observedPeriods(summaries).map(({ StartMs, EndMs }) => periodText(StartMs, EndMs))
   const changes = entries.flatMap(({ entry, changes }) =>
     changes.map((each) => [
       callerText(each.source.Name, each.source.Datacenter),
@@ -88,7 +92,7 @@ export function reportText(
       reasonOf(each),
     ]),
   )
-  const allowing = (current.Datacenters ?? []).filter(
+  const allowing = (summaries[0].Datacenters ?? []).filter(
     ({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'allow',
   )
   const steps = [
@@ -99,7 +103,10 @@ export function reportText(
   ]
   const ends = ['Source', 'Destination']
   return [
-    [`Observed ${periods.join(', and ')}. Calls at other times are not covered.`, ...lateStarts(current)].join('\n'),
+    [
+      `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,
+      ...lateStarts(summaries).map(lateStartText),
+    ].join('\n'),
     ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
     ...section('Suggested intentions:', [...ends, 'Reason'], changes),
     ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),

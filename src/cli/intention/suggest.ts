@@ -7,6 +7,7 @@ import type { ClusterTools } from '#kubernetes'
 import type { IntentionSuggestion, NeededCall, SuggestedEntry } from '#mesh'
 import type { Command, CommandContext } from '../command.ts'
 import { releaseNamespaceOf, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from '../traffic/source.ts'
+import { lateStarts } from '../traffic/text.ts'
 import { readInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
 import { observedPeriods, reportText, trafficWarnings } from './suggest-report.ts'
 
@@ -122,6 +123,7 @@ suggestion, the intentions that no call used, and warnings about calls that coul
       if (format === 'json') {
         const report = {
           Periods: observedPeriods(summaries),
+          LateStarts: lateStarts(summaries),
           Entries: suggestion.entries.map(entryJson),
           Denied: suggestion.denied.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),

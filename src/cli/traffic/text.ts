@@ -79,14 +79,21 @@ export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
   ]
 }
 
-/** Names the datacenters that began to collect during the period. */
-export const lateStarts = ({ Datacenters, StartMs }: TrafficSummary): string[] =>
-  (Datacenters ?? [])
-    .filter(({ SinceMs }) => SinceMs > StartMs)
-    .map(
-      ({ Datacenter, SinceMs }) =>
-        `${Datacenter}: calls before ${timeText(SinceMs)} may be missing, because a server started to collect then`,
-    )
+/** A datacenter in which a server began to collect during an observed period. */
+export type LateStart = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
+
+/** Lists each start once, although overlapping periods repeat it. */
+export function lateStarts(summaries: readonly TrafficSummary[]): LateStart[] {
+  const starts = summaries.flatMap(({ Datacenters, StartMs }) =>
+    (Datacenters ?? [])
+      .filter(({ SinceMs }) => SinceMs > StartMs)
+      .map(({ Datacenter, SinceMs }) => ({ Datacenter, SinceMs })),
+  )
+  return [...new Map(starts.map((each) => [JSON.stringify(each), each])).values()]
+}
+
+export const lateStartText = ({ Datacenter, SinceMs }: LateStart): string =>
+  `${Datacenter}: calls before ${timeText(SinceMs)} may be missing, because a server started to collect then`
 
 export function trafficText(summary: TrafficSummary, view: 'services' | 'edges'): string {
   const { StartMs, EndMs } = summary
@@ -113,6 +120,6 @@ export function trafficText(summary: TrafficSummary, view: 'services' | 'edges')
     rows.length === 0
       ? `No calls from ${period}.`
       : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
-  const notes = [...coverageGaps(summary), ...lateStarts(summary)]
+  const notes = [...coverageGaps(summary), ...lateStarts([summary]).map(lateStartText)]
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
 }

@@ -1,0 +1,71 @@
+/**
+ * What `hanse intention suggest` says about the observed period and about calls that it did not observe.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { runCommand } from '../test-run.ts'
+
+const TRAFFIC = {
+  ...{ StartMs: 600_000, EndMs: 900_000 },
+  Datacenters: [
+    { Datacenter: 'dc1', Status: 'ok', IsLocal: true, SinceMs: 1_000 },
+    { Datacenter: 'dc2', Status: 'ok', SinceMs: 840_000 },
+  ],
+  Edges: [{ Source: 'web', SourceDatacenter: 'dc1', Destination: 'api', DestinationDatacenter: 'dc1' }],
+}
+
+function suggest(
+  words: readonly string[],
+  entries: Readonly<Record<string, object>> = {},
+  remoteRoutes: object[] = [],
+) {
+  const lists = ['intentions', 'router', 'splitter', 'resolver'].map((kind) => [
+    `GET /v1/config/service-${kind}`,
+    { body: entries[kind] ? [{ Kind: `service-${kind}`, ...entries[kind] }] : [] },
+  ])
+  const answers = {
+    ...Object.fromEntries(lists),
+    'GET /v1/internal/traffic?window=1h': { body: TRAFFIC },
+    'GET /v1/internal/kubernetes-services': { body: [] },
+    'GET /v1/internal/gateway-api?dc=dc1': { body: {} },
+    'GET /v1/internal/gateway-api?dc=dc2': { body: { Routes: remoteRoutes } },
+  }
+  return runCommand(['intention', 'suggest', ...words], { answers })
+}
+
+test('the observed period begins when the last datacenter began to collect', async () => {
+  const { Periods, LateStarts } = JSON.parse((await suggest(['-format=json'])).stdout)
+  assert.deepEqual(Periods, [{ StartMs: 840_000, EndMs: 900_000 }])
+  assert.deepEqual(LateStarts, [{ Datacenter: 'dc2', SinceMs: 840_000 }])
+  assert.match((await suggest([])).stderr, /^Observed 1970-01-01T00:14:00Z to .*\ndc2: calls before /)
+})
+
+test('saved traffic brings its own gaps, and uses the routes of a datacenter that is idle now', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-suggest-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  const night = {
+    ...{ StartMs: 0, EndMs: 300_000 },
+    Datacenters: [{ Datacenter: 'dc2', Status: 'ok', SinceMs: 60_000, SilentServices: ['old'] }],
+    Edges: [{ Source: 'job', SourceDatacenter: 'dc2', Destination: 'v1', DestinationDatacenter: 'dc2' }],
+  }
+  const file = join(folder, 'traffic.jsonl')
+  writeFileSync(file, `${JSON.stringify(night)}\n`.repeat(2))
+  const route = {
+    ID: 'r',
+    Services: [{ Service: 'front' }],
+    Rules: [{ Backends: [{ Target: { Service: 'v1' }, Weight: 1 }] }],
+  }
+  const report = JSON.parse((await suggest(['-format=json', `-include=${file}`], {}, [route])).stdout)
+  assert.deepEqual(
+    report.Entries.map(({ Name }: { Name: string }) => Name),
+    ['api', 'front', 'v1'],
+  )
+  assert.deepEqual(
+    report.LateStarts.map(({ SinceMs }: { SinceMs: number }) => SinceMs),
+    [840_000, 60_000],
+  )
+  assert.match(report.Warnings.join('\n'), /^in the saved traffic, dc2: .* does not report: old$/)
+})
