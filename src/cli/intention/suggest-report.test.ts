@@ -69,3 +69,24 @@ test('saved traffic brings its own gaps, and uses the routes of a datacenter tha
   )
   assert.match(report.Warnings.join('\n'), /^in the saved traffic, dc2: .* does not report: old$/)
 })
+
+test('an inferred source is named with its reason, also if it extends permissions', async () => {
+  const entries = {
+    resolver: { Name: 'api', Failover: { '*': { Service: 'spare' } } },
+    intentions: {
+      Name: 'spare',
+      Sources: [{ Name: 'web', Permissions: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] }],
+    },
+  }
+  const reason =
+    'spare shares a split or failover with api; allows all requests that match no permission, as the default does now'
+  const source = { Source: 'web', SourceDatacenter: '' }
+  assert.deepEqual(JSON.parse((await suggest(['-format=json'], entries)).stdout).Changes, [
+    { ...source, Destination: 'api', IsInferred: false, Reason: 'observed' },
+    { ...source, Destination: 'spare', IsInferred: true, Reason: reason },
+  ])
+  assert.match(
+    (await suggest([], entries)).stderr,
+    new RegExp(`^Inferred .* not observed.*\\n.*\\n +web +spare +${reason}$`, 'm'),
+  )
+})

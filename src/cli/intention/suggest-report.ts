@@ -58,11 +58,17 @@ export function trafficWarnings(
   return [...new Set(warnings)]
 }
 
-function reasonOf({ source, call }: SuggestedSource): string {
-  const observed = displayName(call.observed)
-  if (source.Action === '') return 'allows the requests that match no permission, as the default does now'
-  if (call.reason === 'observed') return 'observed'
-  return call.reason === 'dialed' ? `inferred: routes to ${observed}` : `inferred: split or failover with ${observed}`
+/** Says why a source is suggested, and what it allows beyond the observed calls. */
+export function reasonOf({ source, call }: SuggestedSource): string {
+  const [observed, destination] = [call.observed, call.destination].map(displayName)
+  const reason = {
+    observed: 'observed',
+    dialed: `${destination} routes calls to ${observed}, so the caller may have dialed it`,
+    alternative: `${destination} shares a split or failover with ${observed}`,
+  }[call.reason]
+  return source.Action === ''
+    ? `${reason}; allows all requests that match no permission, as the default does now`
+    : reason
 }
 
 const callerText = (name: string, datacenter: string): string =>
@@ -85,13 +91,14 @@ export function reportText(
 ): string {
   const { entries, denied, unused, allowAll } = suggestion
   const periods = observedPeriods(summaries).map(({ StartMs, EndMs }) => periodText(StartMs, EndMs))
-  const changes = entries.flatMap(({ entry, changes }) =>
-    changes.map((each) => [
-      callerText(each.source.Name, each.source.Datacenter),
-      displayName(entry.Name),
-      reasonOf(each),
-    ]),
-  )
+  const changes = entries.flatMap((each) => each.changes)
+  const rowOf = (each: SuggestedSource) => [
+    callerText(each.source.Name, each.source.Datacenter),
+    displayName(each.call.destination),
+    reasonOf(each),
+  ]
+  const observed = changes.filter(({ call }) => call.reason === 'observed').map(rowOf)
+  const inferred = changes.filter(({ call }) => call.reason !== 'observed').map(rowOf)
   const allowing = (summaries[0].Datacenters ?? []).filter(
     ({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'allow',
   )
@@ -108,7 +115,12 @@ export function reportText(
       ...lateStarts(summaries).map(lateStartText),
     ].join('\n'),
     ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
-    ...section('Suggested intentions:', [...ends, 'Reason'], changes),
+    ...section('Suggested intentions:', [...ends, 'Reason'], observed),
+    ...section(
+      'Inferred intentions, which allow calls that were not observed (-observed-only omits them):',
+      [...ends, 'Reason'],
+      inferred,
+    ),
     ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),
     ...section(
       'Intentions that no observed call used:',

@@ -4,12 +4,12 @@
 import { escapeControlCharacters } from '#base'
 import { goJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { ClusterTools } from '#kubernetes'
-import type { IntentionSuggestion, NeededCall, SuggestedEntry } from '#mesh'
+import type { IntentionSuggestion, NeededCall, SuggestedEntry, SuggestedSource } from '#mesh'
 import type { Command, CommandContext } from '../command.ts'
 import { releaseNamespaceOf, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from '../traffic/source.ts'
 import { lateStarts } from '../traffic/text.ts'
 import { readInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
-import { observedPeriods, reportText, trafficWarnings } from './suggest-report.ts'
+import { observedPeriods, reasonOf, reportText, trafficWarnings } from './suggest-report.ts'
 
 const JSON_INDENT = '    '
 const STATUS_INCOMPLETE = 2
@@ -73,6 +73,11 @@ const callJson = ({ caller, destination, datacenter }: NeededCall) => ({
   ...{ Destination: destination, DestinationDatacenter: datacenter },
 })
 
+const changeJson = (change: SuggestedSource) => ({
+  ...{ Source: change.source.Name, SourceDatacenter: change.source.Datacenter, Destination: change.call.destination },
+  ...{ IsInferred: change.call.reason !== 'observed', Reason: reasonOf(change) },
+})
+
 export const command: Command = {
   name: 'intention suggest',
   help: `Prints the intentions that keep the observed calls working once the default is deny and no intention allows * to call *.
@@ -125,6 +130,7 @@ suggestion, the intentions that no call used, and warnings about calls that coul
           Periods: observedPeriods(summaries),
           LateStarts: lateStarts(summaries),
           Entries: suggestion.entries.map(entryJson),
+          Changes: suggestion.entries.flatMap(({ changes }) => changes.map(changeJson)),
           Denied: suggestion.denied.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),
           Warnings: warnings,
