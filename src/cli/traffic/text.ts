@@ -116,10 +116,13 @@ export function trafficText(summary: TrafficSummary, view: 'services' | 'edges')
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
   rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
   const period = periodText(StartMs, EndMs)
-  const table =
-    rows.length === 0
+  // A filter may select services that only make calls.
+  const empty =
+    (summary.Edges ?? []).length === 0
       ? `No calls from ${period}.`
-      : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
+      : `No calls received from ${period}. Use -edges to see the calls that were made.`
+  const table =
+    rows.length === 0 ? empty : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
   const notes = [...coverageGaps(summary), ...lateStarts([summary]).map(lateStartText)]
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
 }

@@ -67,6 +67,17 @@ test('filters become parameters, and -datacenter does not forward the request', 
   }
 })
 
+test('an empty table is explained if the service only makes calls, or the datacenter is unknown', async () => {
+  const answers = {
+    [`${ROUTE}&service=web`]: { body: { ...SUMMARY, Services: [] } },
+    [`${ROUTE}&datacenter=dc9`]: { body: { ...SUMMARY, Services: [], Edges: [] } },
+  }
+  assert.match((await runCommand(['traffic', '-service=web'], { answers })).stdout, /^No calls received .* Use -edges /)
+  const { status, stderr } = await runCommand(['traffic', '-datacenter=dc9'], { answers })
+  assert.equal(status, 1)
+  assert.match(stderr, /"dc9" is not a known datacenter \(dc1, dc2\)/)
+})
+
 test('bad flags fail before any request', async () => {
   for (const [flags, message] of [
     ['-window=2h', /"2h" is not a duration from 5s to 1h/],

@@ -1,7 +1,7 @@
 /**
  * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, by service or by edge.
  */
-import { escapeControlCharacters, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
+import { escapeControlCharacters, foldCase, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
 import { goJson, TrafficSummary } from '#codec'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -36,6 +36,14 @@ function intervalOf(flags: Flags): number {
   if (intervalMs >= MIN_INTERVAL_MS && intervalMs <= MAX_INTERVAL_MS) return intervalMs
   const value = flags.string('interval') ?? ''
   throw cliError('FLAG_VALUE', { flag: 'interval', value, wanted: 'a duration from 1s to 1h' })
+}
+
+/** A misspelled datacenter must not look like an idle one. @throws FLAG_VALUE */
+function withKnownDatacenter(summary: TrafficSummary, value: string | undefined): TrafficSummary {
+  const known = (summary.Datacenters ?? []).map(({ Datacenter }) => Datacenter)
+  // Calls to a datacenter outlast its membership.
+  if (value === undefined || known.map(foldCase).includes(foldCase(value)) || summary.Edges?.length) return summary
+  throw cliError('FLAG_VALUE', { flag: 'datacenter', value, wanted: `a known datacenter (${known.join(', ')})` })
 }
 
 /** Prints a result at each interval until Ctrl-C. Only a failure of the first query ends the command. */
@@ -89,7 +97,8 @@ whose calls are missing. A token sees only the services that it may read.`,
       if (isJson) return `${goJson(TrafficSummary.toJson(summary))}\n`
       return 'isTTY' in stdout && stdout.isTTY ? `${CLEAR_SCREEN}${pretty(summary)}\n` : `${pretty(summary)}\n\n`
     }
-    const show = async (read: () => Promise<TrafficSummary>) => {
+    const show = async (ask: () => Promise<TrafficSummary>) => {
+      const read = async () => withKnownDatacenter(await ask(), query['datacenter'])
       if (flags.bool('watch')) await watch(context, intervalMs, async () => frame(await read()))
       else if (isJson) print(goJson(TrafficSummary.toJson(await read()), { indent: JSON_INDENT }))
       else print(pretty(await read()))
