@@ -159,7 +159,7 @@ class ResourceWriter {
     return [resourceOf({ ...place, ...adoption }, this.#specOf(entry, place.namespace))]
   }
 
-  /** Whoever may write an entry can set its Meta, so a resource that another entry also names is not trusted. */
+  /** A token that may write an entry can set its Meta, so a resource that another entry also names is not trusted. */
   #recordedKey(entry: ServiceIntentions | undefined): string | undefined {
     const key = entry?.Meta?.[RESOURCE_META]
     if (key === undefined || !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(key)) return undefined
