@@ -1,5 +1,6 @@
 /**
- * A real Envoy with the bootstrap that `k8s pod-init` writes keeps following the server after its ACL token is lost.
+ * A real Envoy with the bootstrap that `k8s pod-init` writes keeps following the server after its ACL token is lost,
+ * and exits cleanly.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
@@ -18,7 +19,14 @@ const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 const TOKENS = { path: `/v1/acl/tokens?authmethod=${POD_METHOD}`, kind: listOf(ACLTokenListStub) }
 const POD: TestPod = { namespace: 'shop', name: 'cart-1', uid: 'uid-1', account: 'cart' }
 
-async function runningPod(context: TestContext, binary: string, isNamespaced: boolean) {
+const CLEAN_EXIT = { code: 0, signal: null }
+
+async function runningPod(
+  context: TestContext,
+  binary: string,
+  isNamespaced: boolean,
+  { inotifyInstances = 1_024, tokenEnd = '' } = {},
+) {
   const bed = new TestBed()
   context.after(() => bed.stop())
   const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, adminPort = 0, Port = 0] = await freePorts(7)
@@ -51,14 +59,14 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
   const rotate = () => {
     kubernetes.revoke(bearer)
     bearer = kubernetes.issue(POD)
-    writeFileSync(`${file}.new`, bearer)
+    writeFileSync(`${file}.new`, bearer + tokenEnd)
     renameSync(`${file}.new`, file)
   }
   rotate()
   const init = await bed.programs.hanse([
     ...['k8s', 'pod-init', '-pod=shop/cart-1', '-pod-uid=uid-1', '-node=n1', `-folder=${folder}`],
     ...[`-http-addr=127.0.0.1:${http}`, `-grpc-addr=127.0.0.1:${grpc}`, `-method=${POD_METHOD}`],
-    ...[`-bearer-token-file=${file}`, `-namespaced=${isNamespaced}`],
+    ...[`-bearer-token-file=${file}`, `-namespaced=${isNamespaced}`, `-inotify-instances=${inotifyInstances}`],
   ])
   assert.equal(init.code, 0, init.output)
   // A pod has its own network namespace; here the fixed admin and readiness ports must be replaced.
@@ -75,6 +83,8 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
   let changes = 0
   return {
     ...{ client, kubernetes, log, start, dump, createMethod, rotate },
+    initOutput: init.output,
+    quit: () => admin.expect('POST', '/quitquitquit'),
     envoyLog: () => readFileSync(logFile, 'utf8'),
     deletePod: () => kubernetes.revoke(bearer),
     /** Changes the registration, and waits until Envoy has the change. */
@@ -101,8 +111,11 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
 describe('a pod whose ACL token is lost', { concurrency: true }, () => {
   test('is logged in again with its current ServiceAccount token, until the pod is deleted', async (context) => {
     const pod = await runningPod(context, ENVOY, true)
-    pod.start()
+    const first = pod.start()
     await pod.follows()
+    await pod.reportsTraffic()
+    assert.deepEqual(await first.stop(), CLEAN_EXIT)
+    pod.start()
     await pod.follows('shop_renamed')
     assert.equal(pod.kubernetes.reviewed.length, 1, 'a known token needs no login')
     pod.rotate()
@@ -136,11 +149,29 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
       tokens.map(({ Description }) => Description),
       ['token created via login: {"hanse-renewal":"true","pod":"shop/cart-1","uid":"uid-1"}'],
     )
-    await first.stop()
+    assert.deepEqual(await first.stop(), CLEAN_EXIT)
     pod.rotate()
-    pod.start()
+    const second = pod.start()
     await pod.follows()
     assert.deepEqual(await pod.client.get(TOKENS), tokens)
     for (const bearer of pod.kubernetes.reviewed) assert.ok(!pod.envoyLog().includes(bearer))
+    await pod.quit()
+    assert.deepEqual(await second.ended, CLEAN_EXIT)
   })
+
+  for (const [cause, binary, options] of [
+    ['the node has few inotify instances', ENVOY, { inotifyInstances: 128 }],
+    ['the token ends with a newline', OLD_ENVOY, { tokenEnd: '\n' }],
+  ] as const) {
+    test(`recovers without a file watch if ${cause}`, async (context) => {
+      const pod = await runningPod(context, binary, true, options)
+      assert.equal(pod.initOutput.includes('max_user_instances'), 'inotifyInstances' in options)
+      pod.start()
+      await pod.follows()
+      pod.rotate()
+      await pod.deleteTokens()
+      await pod.follows()
+      assert.doesNotMatch(await pod.dump(), /hanse_login/)
+    })
+  }
 })

@@ -181,7 +181,7 @@ async function waitingPod(context: TestContext, pod: TestPod, rule: object, flag
   const words = [
     ...['k8s', 'pod-init', `-pod=${pod.namespace}/${pod.name}`, `-pod-uid=${pod.uid}`, '-node=n1', `-folder=${folder}`],
     ...[`-http-addr=${agent.ports.http[0]}`, '-grpc-addr=127.0.0.1:8502', `-method=${POD_METHOD}`],
-    ...[`-bearer-token-file=${join(folder, 'token')}`, ...flags],
+    ...[`-bearer-token-file=${join(folder, 'token')}`, '-inotify-instances=1024', ...flags],
   ]
   const ended = run(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
   return {
@@ -194,7 +194,7 @@ async function waitingPod(context: TestContext, pod: TestPod, rule: object, flag
     /** Waits for pod-init to succeed, and returns the `node` of the only bootstrap file. */
     async envoyNode() {
       assert.equal(await ended, 0)
-      assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'token'])
+      assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'envoy-login-0.json', 'token'])
       const { id, cluster } = JSON.parse(readFileSync(join(folder, 'envoy-bootstrap.json'), 'utf8')).node
       return { id, cluster }
     },

@@ -7,7 +7,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { isIP, isIPv6 } from 'node:net'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import {
   Backoff,
   formatHostPort,
@@ -19,6 +19,7 @@ import {
   systemRandom,
 } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
+import type { ProxyLogin } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
@@ -28,6 +29,7 @@ import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
 import { type RegisteredProxy, waitForProxies } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
+import { watchedSecret } from './token-watch.ts'
 
 /**
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
@@ -71,6 +73,11 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       kind: 'list',
       value: 'service=file',
       help: 'ServiceAccount token file for one service of a multi-port pod; the file is used as soon as it exists',
+    },
+    'inotify-instances': {
+      kind: 'number',
+      value: 'count',
+      help: 'Limit of inotify instances per user, which decides whether Envoy watches the ServiceAccount token (default: the node’s limit)',
     },
     'proxy-uid': {
       kind: 'string',
@@ -171,7 +178,7 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   for (const [index, proxy] of proxies.entries()) {
     const service = proxy.Proxy.DestinationServiceName
     const proxyToken = flags.bool('gateway') ? token : await logins.of(service)
-    const login = logins.describe(service)
+    const login = await withSecretFile(context, logins.describe(service), index)
     const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index, login })
     const unqualified = flags.bool('namespaced') ? splitQualifiedName(service).name : service
     const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${unqualified}`
@@ -180,13 +187,22 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   return { token, proxyId: proxies[0]?.ID ?? '' }
 }
 
+/** Writes the file with which an Envoy watches its ServiceAccount token, if it can, and adds the file to the login. */
+async function withSecretFile(context: CommandContext, login: ProxyLogin | undefined, index: number) {
+  const secret = login && (await watchedSecret(context, login))
+  if (login === undefined || secret === undefined) return login
+  const secretFile = resolve(required(context, 'folder'), `envoy-login-${index}.json`)
+  write(secretFile, secret)
+  return { ...login, secretFile }
+}
+
 /** One of the pod's Envoys. */
 interface PodEnvoy {
   readonly proxy: RegisteredProxy
   readonly node: string
   /** The proxy's position in the pod, which is added to the admin and readiness port numbers. */
   readonly index: number
-  readonly login: ReturnType<PodLogins['describe']>
+  readonly login: ProxyLogin | undefined
 }
 
 /** Returns the Envoy bootstrap JSON for one proxy. */

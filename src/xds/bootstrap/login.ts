@@ -2,8 +2,12 @@
  * Makes Envoy send its pod's current ServiceAccount token with each xDS stream, so that the server can log the pod in
  * again if the ACL token in the bootstrap is lost (login-renewal.ts).
  *
- * The kubelet replaces the token file before the token expires, so Envoy reads it again for each stream. The token is
- * never part of Envoy's configuration, and so is not in config dumps.
+ * The kubelet replaces the token file before the token expires. Envoy can follow it in two ways, and neither puts the
+ * token in config dumps:
+ *
+ * - The credential injector watches the file. Envoy needs two inotify instances for that, and aborts without them.
+ * - A Lua filter reads the file for each stream. At exit, Envoy frees the Lua state before it resets the open streams,
+ *   and so ends with a segmentation fault, whatever the script does.
  */
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, LOGIN_METHOD_METADATA_KEY } from '../login-metadata.ts'
 import { typed } from '../messages.ts'
@@ -12,6 +16,7 @@ import { luaString } from './merged-metrics.ts'
 
 /** A longer file is not sent, because the server would reject the stream for the size of its metadata. */
 const MAX_BEARER_BYTES = 8_192
+const SECRET_NAME = 'hanse_login'
 
 /** How a pod logs in. */
 export interface ProxyLogin {
@@ -19,6 +24,8 @@ export interface ProxyLogin {
   readonly meta: Readonly<Record<string, string>>
   /** The path of the ServiceAccount token, as Envoy sees it. */
   readonly bearerTokenFile: string
+  /** The path of a file with `loginSecret()`. If absent, Envoy reads the token with Lua. */
+  readonly secretFile?: string
 }
 
 /** Returns the stream metadata that describes the login. It contains no secret. */
@@ -27,8 +34,42 @@ export const loginMetadata = ({ method, meta }: ProxyLogin) => [
   { key: LOGIN_META_METADATA_KEY, value: Buffer.from(JSON.stringify(meta)).toString('base64url') },
 ]
 
-/** Returns an upstream HTTP filter for the xDS cluster. If the file is unreadable, the stream opens without it. */
-export const loginFilter = ({ bearerTokenFile }: ProxyLogin): HttpFilter => ({
+/**
+ * Whether the credential injector can send a token file. It sends the file as it is, and Envoy 1.36 opens no stream at
+ * all if the file ends with a newline.
+ */
+export const isInjectableToken = (text: string): boolean => text.length <= MAX_BEARER_BYTES && /^[\w.-]+$/.test(text)
+
+/** Returns the SDS response that names the token file. Envoy watches only the files of secrets that come from SDS. */
+export const loginSecret = ({ bearerTokenFile }: ProxyLogin): object => ({
+  resources: [
+    typed('envoy.extensions.transport_sockets.tls.v3.Secret', {
+      name: SECRET_NAME,
+      generic_secret: { secret: { filename: bearerTokenFile } },
+    }),
+  ],
+})
+
+/** Returns an upstream HTTP filter for the xDS cluster. If the token is unreadable, the stream opens without it. */
+export const loginFilter = ({ bearerTokenFile, secretFile }: ProxyLogin): HttpFilter =>
+  secretFile === undefined ? luaFilter(bearerTokenFile) : credentialInjector(secretFile)
+
+const credentialInjector = (path: string): HttpFilter => ({
+  name: 'envoy.filters.http.credential_injector',
+  typed_config: typed('envoy.extensions.filters.http.credential_injector.v3.CredentialInjector', {
+    overwrite: true,
+    allow_request_without_credential: true,
+    credential: {
+      name: 'envoy.http.injected_credentials.generic',
+      typed_config: typed('envoy.extensions.http.injected_credentials.generic.v3.Generic', {
+        header: LOGIN_BEARER_METADATA_KEY,
+        credential: { name: SECRET_NAME, sds_config: { path_config_source: { path }, resource_api_version: 'V3' } },
+      }),
+    },
+  }),
+})
+
+const luaFilter = (bearerTokenFile: string): HttpFilter => ({
   name: 'envoy.filters.http.lua',
   typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
     default_source_code: {
