@@ -4,6 +4,7 @@
  *
  * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
  */
+import { IdentityMemo } from '#base'
 import { activeMember } from '#ca'
 import {
   bool,
@@ -96,15 +97,10 @@ export const applyServiceExports = writeOperation({
 
 const invalid = (problem: string) => endpointError('SERVICE_EXPORT_INVALID', { problem })
 
-const sizes = new WeakMap<ServiceExport, number>()
+const sizes = new IdentityMemo<number>()
 
-function bytesOf(records: readonly ServiceExport[]): number {
-  return records.reduce((sum, record) => {
-    const size = sizes.get(record) ?? encode(ServiceExport, record).length
-    sizes.set(record, size)
-    return sum + size
-  }, 0)
-}
+const bytesOf = (records: readonly ServiceExport[]): number =>
+  records.reduce((sum, record) => sum + sizes.get([record], () => encode(ServiceExport, record).length), 0)
 
 /** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
 function limitProblem(before: readonly ServiceExport[], after: readonly ServiceExport[]): string | undefined {
