@@ -182,3 +182,13 @@ test('the store keeps working when the clock is set back', () => {
   assert.deepEqual(fixture.edges(), ['web>db'])
   assert.equal(fixture.store.usage.edges, 1)
 })
+
+test('a series has the finest steps that are stored, at whatever second it is asked for', () => {
+  for (let nowMs = 1_800_000_000_000; nowMs < 1_800_000_180_000; nowMs += 700) {
+    const steps = [1, 5, 15, 60].map((minutes) => {
+      const [start = 0, next = 0] = seriesBounds(nowMs, minutes * 60_000)
+      return (next - start) / 1000
+    })
+    assert.deepEqual(steps, [5, 20, 60, 180])
+  }
+})

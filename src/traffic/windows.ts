@@ -40,16 +40,23 @@ const slotMsAt = (ms: number, nowMs: number): number =>
  * stored slots. It is never empty. The asked server computes it once, and every server reads that same period.
  */
 export function windowBounds(nowMs: number, windowMs: number, endMs = nowMs): [startMs: number, endMs: number] {
+  const { start, end } = storedPeriod(nowMs, windowMs, endMs)
+  return [start, end]
+}
+
+/** `slotMs` is that of the requested start. The rounded start is older, and so may be in the next tier's range. */
+function storedPeriod(nowMs: number, windowMs: number, endMs: number) {
   const latest = Math.min(endMs, nowMs)
   const end = slotStart(latest, slotMsAt(latest, nowMs))
   const start = end - Math.min(Math.max(windowMs, REPORT_INTERVAL_MS), MAX_WINDOW_MS)
-  return [slotStart(start, slotMsAt(start, nowMs)), end]
+  const slotMs = slotMsAt(start, nowMs)
+  return { start: slotStart(start, slotMs), end, slotMs }
 }
 
 /** Returns the boundaries of consecutive steps for a chart. Only the last step may be shorter than the others. */
 export function seriesBounds(nowMs: number, windowMs: number, endMs = nowMs): number[] {
-  const [start, end] = windowBounds(nowMs, windowMs, endMs)
-  const stepMs = Math.max(REPORT_INTERVAL_MS, slotMsAt(start, nowMs))
+  const { start, end, slotMs } = storedPeriod(nowMs, windowMs, endMs)
+  const stepMs = Math.max(REPORT_INTERVAL_MS, slotMs)
   const last = start + slotStart(end - start, REPORT_INTERVAL_MS)
   const bounds = []
   for (let at = start; at < last; at += stepMs) bounds.push(at)
