@@ -169,7 +169,12 @@ function denialLines(series: Series): Line[] {
 /** The metrics that `trafficPrometheusText` writes. */
 export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
   counter('hanse_traffic_requests_total', AT.Requests, isHttp, 'HTTP and gRPC requests.'),
-  counter('hanse_traffic_errors_total', AT.Errors, isHttp, 'Requests that got a 5xx response or no response.'),
+  counter(
+    'hanse_traffic_errors_total',
+    AT.Errors,
+    isHttp,
+    'Requests that got a 5xx response, a gRPC server error or no response, or timed out.',
+  ),
   {
     name: 'hanse_traffic_request_duration_seconds',
     type: 'histogram',

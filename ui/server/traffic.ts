@@ -7,7 +7,7 @@ import { withQuery } from './request.ts'
 /** The figures of an edge, of a service, or of one step in a series. `Requests` is 0 for TCP traffic. */
 export interface TrafficFigures {
   readonly Requests: number
-  /** Requests that got a 5xx response or no response. */
+  /** Requests that got a 5xx response, a gRPC server error or no response, or timed out. */
   readonly Errors: number
   /** Requests, or TCP connections, that an intention denied. They are not errors. */
   readonly Denied: number

@@ -85,7 +85,7 @@ export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
         title="Errors"
         steps={steps}
         lines={[
-          line('5xx or no response', 'bad', (figures) => (figures.Requests === 0 ? null : errorShare(figures))),
+          line('failed', 'bad', (figures) => (figures.Requests === 0 ? null : errorShare(figures))),
           ...ifDenied(({ Denied, Requests }) => (Denied + Requests === 0 ? null : Denied / Math.max(Denied, Requests))),
         ]}
         format={percentText}

@@ -9,7 +9,7 @@ import { bool, bytes, float, list, pointer, string, struct, uint } from '../sche
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
   Requests: uint,
-  /** Requests that got a 5xx response or no response. */
+  /** Requests that got a 5xx response, a gRPC server error or no response, or timed out. */
   Errors: uint,
   /** Requests, or TCP connections, that an intention denied. They are not errors. */
   Denied: uint,
