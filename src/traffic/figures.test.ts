@@ -35,6 +35,7 @@ test('a denial counts once, and not as an error', () => {
   const denied = { DeniedAtCallee: 4, DeniedRequests: 4 }
   assert.deepEqual(outcome({ Requests: 10, Errors: 1 }, denied), [10, 1, 4, 0.5])
   assert.deepEqual(outcome({ Requests: 4, Errors: 4 }, { DeniedAtCallee: 4 }), [4, 0, 4, 0], 'closed connections')
+  assert.deepEqual(outcome({ Requests: 10, Errors: 5 }, { DeniedAtCallee: 4 }), [10, 1, 4, 0.5], 'and allowed calls')
   assert.deepEqual(outcome(denied), [4, 0, 4, 0], 'the caller does not report')
   assert.deepEqual(outcome({ DeniedAtCaller: 3 }, { DeniedAtCallee: 3 }), [0, 0, 3, null], 'TCP')
   assert.deepEqual(outcome({ Requests: 6, DeniedAtCaller: 2 }), [8, 0, 2, 0.75], 'allowed in the period')

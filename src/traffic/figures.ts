@@ -85,7 +85,8 @@ export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): Traff
     // as an error too if the callee closed the connection instead of responding with 403.
     const denied = isHttp ? edge.DeniedAtCallee : 0
     const sent = Math.max(edge.Requests, denied)
-    const errors = Math.min(edge.Errors, sent - denied)
+    const closed = Math.max(0, denied - edge.DeniedRequests)
+    const errors = Math.min(Math.max(0, edge.Errors - closed), sent - denied)
     successes += sent - denied - errors
     // Both ends may report a connection that the callee refused during the TLS handshake.
     const deniedInAll = Math.max(edge.DeniedAtCallee, edge.DeniedAtCaller)
