@@ -50,7 +50,7 @@ function casesOf(protocol: Callee['protocol'], ok: string, failing: string): Cas
     { name: 'timeout', entries: route({ RequestTimeout: '200ms' }), run: sends('hang'), counts: [1, 1] },
     {
       name: 'timeout-in-response',
-      entries: route({ RequestTimeout: '1s' }),
+      entries: route({ RequestTimeout: '500ms' }),
       run: sends('stream'),
       counts: [1, 1],
       hasLatency: false,

@@ -91,6 +91,15 @@ test("an aggregate cluster's responses are shared among its members by their att
   )
 })
 
+test('a time that is reported after its response does not count for a primary target that got no call', () => {
+  const timed = (upstream_cx_active: number) =>
+    samples({
+      [clusterOf('shop')]: { upstream_rq_time: { count: 1, times: QUANTILES.map(() => 20) } },
+      [`failover-target~1~${clusterOf('shop')}`]: { upstream_cx_active },
+    }).flatMap(({ Peer, Latency }) => (Latency?.length ? [Peer] : []))
+  assert.deepEqual([timed(1), timed(0)], [['spare'], []])
+})
+
 test('gRPC errors and timeouts count once, also in a report after that of their request', () => {
   const errors = (stats: Record<string, number>) =>
     samples({ [clusterOf('api')]: { upstream_rq_completed: 0, ...stats } })[0]?.Errors

@@ -63,6 +63,8 @@ const errorsOf = ({ errors, grpcUnavailable, grpcErrors, timeouts, gatewayTimeou
 
 /** A slow response belongs to an attempt of an earlier report, which leaves only its bytes as a sign of its member. */
 const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
+/** The time of a response may even come one report after its bytes. */
+const LATE_WEIGHTS = [...WEIGHTS, 'openConnections'] as const
 
 function shareResponses(cluster: Member, members: readonly Member[]): void {
   const { responses, latency, quantiles } = cluster.stats
@@ -70,9 +72,11 @@ function shareResponses(cluster: Member, members: readonly Member[]): void {
   // A response counts when it begins. Its time and its gRPC status may come in a later report.
   if (responses === 0 && errors === 0 && latency === 0) return
   const points = latencyPoints(latency, quantiles)
-  const weight = WEIGHTS.find((each) => members.some(({ stats }) => stats[each] > 0))
+  const weight = (responses > 0 ? WEIGHTS : LATE_WEIGHTS).find((each) => members.some(({ stats }) => stats[each] > 0))
   if (weight === undefined) {
-    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency: points })
+    // A time of an unknown member must not make an edge to a primary target that got no call.
+    const Latency = members.length > 0 && responses === 0 ? [] : points
+    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency })
     return
   }
   const total = members.reduce((sum, { stats }) => sum + stats[weight], 0)
