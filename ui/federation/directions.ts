@@ -55,9 +55,11 @@ function callsLookup(summary: TrafficSummary | undefined): (from: string, to: st
   const edges = Map.groupBy(summary?.Edges ?? [], (edge) => `${edge.SourceDatacenter} ${edge.DestinationDatacenter}`)
   return (from, to) => {
     // The callers' proxies count the calls, so a datacenter that does not report has unknown calls rather than none.
-    const status = summary?.Datacenters?.find(({ Datacenter }) => Datacenter === from)?.Status
-    if (status !== 'ok' && status !== 'partial') return undefined
-    return sumOfFigures((edges.get(`${from} ${to}`) ?? []).map(({ Figures }) => Figures))
+    const coverage = summary?.Datacenters?.find(({ Datacenter }) => Datacenter === from)
+    if (coverage?.Status !== 'ok' && coverage?.Status !== 'partial') return undefined
+    const found = edges.get(`${from} ${to}`) ?? []
+    // A link is not idle just because the token may not read its services.
+    return found.length === 0 && coverage.IsFiltered ? undefined : sumOfFigures(found.map(({ Figures }) => Figures))
   }
 }
 

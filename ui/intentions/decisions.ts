@@ -45,7 +45,7 @@ export function useDecisions(datacenter: string, pairs: readonly ServicePair[]):
   )
   const find = (pair: ServicePair) => decidingIntention(value?.[pair.destination] ?? [], pair)
   const undecided = value && pairs.find((pair) => find(pair) === undefined)
-  const { value: byDefault } = useLive<{ readonly Allowed: boolean }>(
+  const { value: byDefault, error: defaultError } = useLive<{ readonly Allowed: boolean }>(
     undecided &&
       withQuery('/v1/connect/intentions/check', {
         source: undecided.source,
@@ -60,7 +60,8 @@ export function useDecisions(datacenter: string, pairs: readonly ServicePair[]):
       ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isManagedByKubernetes(Meta),
     )
     if (intention !== undefined) return { verdict: verdictOf(intention), intention, managed }
-    if (value === undefined || byDefault === undefined) return { verdict: error === undefined ? 'asking' : 'unknown' }
+    if (value === undefined || byDefault === undefined)
+      return { verdict: (error ?? defaultError) === undefined ? 'asking' : 'unknown', managed }
     return { verdict: byDefault.Allowed ? 'allowed' : 'denied', managed }
   }
 }

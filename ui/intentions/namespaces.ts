@@ -38,7 +38,8 @@ export type NamespaceLookup = (service: string) => string | undefined
 export function useNamespaces(services: readonly string[], { infersUnlisted = false } = {}): NamespaceLookup {
   const datacenters = useDatacenters()
   const names = [...new Set(services)].filter((name) => name.includes('_') && !name.endsWith('*')).sort()
-  const about = names.length > MAX_NAMES_IN_QUERY ? [] : names.map((name) => ['about', name])
+  // A URL that changed with the names would unlist every service until its response arrives.
+  const about = infersUnlisted || names.length > MAX_NAMES_IN_QUERY ? [] : names.map((name) => ['about', name])
   const lives = useLiveQueries<readonly ServiceSummary[]>(
     names.length === 0
       ? []

@@ -51,6 +51,8 @@ export interface TrafficCoverage {
   readonly Proxies: number
   readonly SilentServices: readonly string[] | null
   readonly IsTruncated: boolean
+  /** Whether the token may not read every service there. */
+  readonly IsFiltered: boolean
 }
 
 /** The traffic of the federation in one period. */

@@ -193,7 +193,10 @@ export function TopologyDiagram({
   const [edited, setEdited] = useState<ServicePair>()
   const sides = [callers, upstreams].map((side) => {
     const sorted = side.toSorted(
-      (left, right) => worstFirst(left.health, right.health) || left.name.localeCompare(right.name),
+      (left, right) =>
+        Number(hasFailingCalls(right)) - Number(hasFailingCalls(left)) ||
+        worstFirst(left.health, right.health) ||
+        left.name.localeCompare(right.name),
     )
     return isAll ? sorted : sorted.slice(0, INITIAL_NEIGHBOUR_COUNT)
   })
@@ -243,6 +246,11 @@ export function TopologyDiagram({
       )}
     </>
   )
+}
+
+/** Such neighbours come first, so that they are not among those behind "Show more". */
+function hasFailingCalls({ figures }: Neighbour): boolean {
+  return figures ? figures.Denied > 0 || trafficHealth(figures) === 'critical' : false
 }
 
 const LOOKS: Readonly<Record<Verdict, string>> = {

@@ -32,7 +32,8 @@ export function CallDialog(props: CallDialogProps) {
 
 function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDialogProps) {
   const pair = { source: from.service, sourceDatacenter: from.datacenter, destination: to.service }
-  const decision = useDecisions(datacenter, [pair])(pair)
+  // The callee's datacenter enforces intentions, and its default policy may differ from that of the page's.
+  const decision = useDecisions(to.datacenter, [pair])(pair)
   // The form starts from the intention that it is first rendered with, and stays open while a decision reloads.
   const [isLoaded, setLoaded] = useState(false)
   if (!isLoaded && decision.verdict === 'asking') return null
@@ -40,6 +41,9 @@ function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDi
   return (
     <EdgeIntention datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
       {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
+      {figures.Requests === 0 && decision.verdict === 'denied' && (
+        <p>The caller of a denied TCP connection may be forged. Allow it only if you expect this call.</p>
+      )}
       <Figures figures={figures} />
     </EdgeIntention>
   )

@@ -39,6 +39,8 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   const datacenters = useDatacenters()
   const { filter, choices } = filterOf(calls, datacenters)
   const isDenied = live.isPartial === true && calls.length === 0
+  // The dialog is kept here, so that it stays open when the last call leaves the period.
+  const [opened, setOpened] = useState<Call>()
   return (
     <Page title="Traffic" datacenter={datacenter}>
       <Search label="Search by service" choices={choices} />
@@ -49,10 +51,18 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
         isEmpty={() => calls.length === 0}
         empty={<NoTraffic summary={live.value} />}
       >
-        {(summary) => <Calls {...{ datacenter, datacenters, summary, calls, filter }} />}
+        {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResult>
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <SilentServices datacenters={live.value?.Datacenters ?? null} />
+      {opened !== undefined && (
+        <CallDialog
+          key={opened.key}
+          datacenter={datacenter}
+          call={calls.find(({ key }) => key === opened.key) ?? opened}
+          onClose={() => setOpened(undefined)}
+        />
+      )}
     </Page>
   )
 }
@@ -98,22 +108,26 @@ function LateStart({ summary: { Datacenters, StartMs } }: { readonly summary: Tr
 
 function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }) {
   const isReported = summary?.Datacenters?.some(({ Proxies }) => Proxies > 0)
+  const isFiltered = summary?.Datacenters?.some(({ IsFiltered }) => IsFiltered)
   return (
     <Notice title={`No traffic in the ${TRAFFIC_WINDOW.options[selectedValue(TRAFFIC_WINDOW)]}`}>
-      <p>{isReported ? '' : 'No proxy is reporting. '}A call through the mesh appears here within a few seconds.</p>
+      <p>
+        {isReported ? '' : 'No proxy is reporting. '}A call through the mesh appears here within a few seconds
+        {isFiltered ? ', if your token may read the service that it calls' : ''}.
+      </p>
     </Notice>
   )
 }
 
 interface CallsProps {
-  readonly datacenter: string
   readonly datacenters: readonly string[]
   readonly summary: TrafficSummary
   readonly calls: readonly Call[]
   readonly filter: CallFilter
+  readonly onOpen: (call: Call) => void
 }
 
-function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) {
+function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
   const grouping = selectedValue(GROUPING)
   const view = JSON.stringify([filter, grouping])
   const selected = useMemo(() => filterCalls(calls, filter), [calls, view])
@@ -130,7 +144,8 @@ function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) 
       ),
     [summary],
   )
-  const [opened, setOpened] = useState<Call>()
+  // The selected service comes first, because its callers elsewhere could fill the screen.
+  const bands = [...new Set([filter.focus.split('/')[0] ?? '', ...datacenters])]
   return (
     <>
       <Selection filter={filter} calls={calls} totals={totals} />
@@ -142,23 +157,15 @@ function Calls({ datacenter, datacenters, summary, calls, filter }: CallsProps) 
             <p class="soft">
               {captionOf(graph)} <SkipToTable />
             </p>
-            <TrafficGraph {...{ graph, datacenters, totals }} focus={filter.focus} onOpen={setOpened} />
+            <TrafficGraph {...{ graph, totals }} datacenters={bands} focus={filter.focus} onOpen={onOpen} />
           </section>
           <section class="traffic">
             <h2 id="calls" tabIndex={-1}>
               {countOfTotal(selected.length, calls.length, 'edge')}
             </h2>
-            <CallTable key={view} calls={selected} onOpen={setOpened} />
+            <CallTable key={view} calls={selected} onOpen={onOpen} />
           </section>
         </>
-      )}
-      {opened !== undefined && (
-        <CallDialog
-          key={opened.key}
-          datacenter={datacenter}
-          call={calls.find(({ key }) => key === opened.key) ?? opened}
-          onClose={() => setOpened(undefined)}
-        />
       )}
     </>
   )
