@@ -11,7 +11,7 @@ import { TestBed } from '../support/federation.ts'
 import { assertUsable, button, follow, picture, shows, TestBrowser } from './browser.ts'
 
 /** A long period, so that nothing expires on a slow machine. */
-const TRAFFIC = '/ui/dc1/traffic?window=5m'
+const TRAFFIC = '/ui/dc1/traffic?window=15m'
 const TOKEN = '6f1c2b7e-3d54-4a09-9c1e-8b2a5d7f4e10'
 const TEAMS = ['ads', 'billing', 'data', 'identity', 'media', 'risk', 'search', 'support']
 const PER_TEAM = 25
@@ -56,7 +56,7 @@ before(async () => {
   dc2 = secondary.client
   page = await browser.open(TRAFFIC, { token: TOKEN })
   page.setDefaultTimeout(15_000)
-  await shows(page, 'No traffic in the last 5 minutes')
+  await shows(page, 'No traffic in the last 15 minutes')
 
   const Service = { Service: 'my_db', Port: 5432 }
   await dc1.expect('PUT', '/v1/catalog/register', { body: { Node: 'machine', Address: '127.0.0.1', Service } })
@@ -87,7 +87,7 @@ const counts = (locator: Locator, expected: number) =>
   eventually(`there are ${expected} of ${locator}`, async () => assert.equal(await locator.count(), expected))
 
 /** The positions of all nodes and edge labels. Asserts that none covers another. */
-async function boxes(): Promise<readonly object[]> {
+async function boxes(): Promise<readonly { x: number }[]> {
   const all = await page.evaluate<{ x: number; y: number; right: number; bottom: number }[]>(
     `[...document.querySelectorAll('.traffic-graph :is(.node, .edge)')].map((each) => ({
       x: each.offsetLeft, y: each.offsetTop,
@@ -163,6 +163,7 @@ test('a denied edge offers the intention that allows it, or the entry for its cu
   await follow(page, TRAFFIC)
   await edge('4 denied').click()
   await shows(page, 'This call is denied by the default policy')
+  await shows(page, 'Allow it only if you expect this call')
   await button(page, 'Create the intention').click()
   await page.getByRole('dialog').waitFor({ state: 'detached' })
   const query = { source: 'shop_web', 'source-datacenter': 'dc1', destination: 'my_db' }
@@ -178,15 +179,27 @@ test('a denied edge offers the intention that allows it, or the entry for its cu
   await button(page, 'Close').click()
 })
 
+test('denials are not drawn as errors while the callee has yet to report the latest of them', async () => {
+  await report(dc2, 'bank_payments', [{ Peer: 'bank_ledger', Requests: 100, Errors: 100 }])
+  await edge(/^bank\/payments in dc2 to bank\/ledger .* 29\.4% errors$/).waitFor()
+  await report(dc2, 'bank_ledger', [{ Peer: 'bank_payments', IsInbound: true, Denied: 80 }])
+  await edge(/^bank\/payments in dc2 to bank\/ledger .* 80 denied$/).waitFor()
+})
+
 test('a token sees only the services that it may read, and a datacenter that rejects it is marked', async () => {
   const body = { Local: true, Policies: [{ Name: 'cart' }] }
-  const Rules = 'service "shop_cart" { policy = "read" }'
+  const Rules = 'service "shop_cart" { policy = "read" } agent_prefix "" { policy = "read" }'
   await dc1.expect('PUT', '/v1/acl/policy', { body: { Name: 'cart', Rules } })
   const { SecretID } = (await dc1.json('PUT', '/v1/acl/token', { body })) as { SecretID: string }
   const limited = await browser.open(TRAFFIC, { token: SecretID })
   await edge(/^hidden callers in dc1 to shop\/cart in dc1/, limited).waitFor()
   await shows(limited, 'dc2 does not accept your token')
   assert.doesNotMatch(await limited.locator('main').innerText(), /web|payments/)
+  await follow(limited, '/ui/dc1/federation')
+  const calls = limited.getByRole('row', { name: /^Service calls/ }).getByRole('cell')
+  // The page asks again only after it has shown the first response.
+  for (let count = 0; count < 2; count++) await limited.waitForResponse(/group=datacenter/)
+  assert.deepEqual(await calls.allTextContents(), ['unknown', 'unknown'])
   await limited.context().close()
 })
 
@@ -211,6 +224,7 @@ test('200 services with cycles are grouped by namespace, and a quiet failure amo
   await counts(graph().locator('.node'), TEAMS.length + 4)
   await counts(rows(), 50)
   await boxes()
+  await edge(/^ads in dc1 to billing in dc1: [\d.]+ req\/s ads$/).waitFor()
   await picture(page, 'traffic-namespaces')
   await assertUsable(page, 'the graph of namespaces')
 
@@ -224,9 +238,15 @@ test('200 services with cycles are grouped by namespace, and a quiet failure amo
   await edge(/^billing in dc1 to data in dc1/).click()
   await shows(page, '3 of 248 edges')
 
+  await follow(page, `${TRAFFIC}&focus=dc2/bank_payments`)
+  await shows(page, '2 of 248 edges')
+  assert.deepEqual(await graph().locator('.band').allTextContents(), ['dc2', 'dc1'])
+
   await follow(page, `${TRAFFIC}&group=services`)
   await shows(page, 'The graph shows 40 of 248 edges')
   await edge(/^billing\/service-2 in dc1 to data\/service-2 in dc1: .* 50% errors$/).waitFor()
-  await boxes()
+  const lefts = (await boxes()).map(({ x }) => x)
+  // Groups of services without an edge between them use the whole width.
+  assert.ok(Math.max(...lefts) > 600, lefts.join())
   assert.deepEqual(browser.errors, [])
 })

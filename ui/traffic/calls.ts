@@ -63,7 +63,8 @@ export type Look = (typeof LOOKS)[number]
 
 export function lookOf(figures: TrafficFigures): Look {
   const health = trafficHealth(figures)
-  if (health === 'critical') return health
+  // A denied call can be an error to its caller until the callee's report arrives, so a few errors must not hide denials.
+  if (health === 'critical' && figures.Errors + figures.FailedConnections > figures.Denied) return health
   if (figures.Denied > 0) return 'denied'
   return health === 'warning' ? health : 'passing'
 }

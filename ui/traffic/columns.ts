@@ -42,6 +42,51 @@ export function columnsOf(nodes: readonly string[], links: readonly Link[], maxC
   return columns
 }
 
+/** A column of one band may have this many nodes before other columns are preferred. */
+const SHORT_COLUMN = 6
+
+/**
+ * Moves groups of nodes that have no link to the others into emptier columns. The most urgent edges of a large mesh are
+ * mostly unconnected, and would otherwise all start in the first column.
+ *
+ * @param bands - the band of each node
+ * @param fitting - the number of columns that need no scrolling
+ */
+export function spreadOut(
+  columns: ReadonlyMap<string, number>,
+  links: readonly Link[],
+  bands: ReadonlyMap<string, string>,
+  fitting: number,
+): Map<string, number> {
+  const last = Math.max(fitting - 1, ...columns.values())
+  const placed = new Map<string, number>()
+  const loadAt = (node: string, column: number) =>
+    [...placed].filter(([other, at]) => at === column && bands.get(other) === bands.get(node)).length
+  for (const group of connectedGroups([...columns.keys()], links).sort((left, right) => right.length - left.length)) {
+    const own = group.map((node) => [node, columns.get(node) ?? 0] as const)
+    const costs = Array.from({ length: 1 + last - Math.max(...own.map(([, column]) => column)) }, (_, shift) =>
+      Math.max(SHORT_COLUMN, ...own.map(([node, column]) => loadAt(node, column + shift))),
+    )
+    const shift = costs.indexOf(Math.min(...costs))
+    for (const [node, column] of own) placed.set(node, column + shift)
+  }
+  return placed
+}
+
+function connectedGroups(nodes: readonly string[], links: readonly Link[]): string[][] {
+  const left = new Set(nodes)
+  const groups: string[][] = []
+  for (const start of left) {
+    const group = new Set([start])
+    for (const node of group) {
+      left.delete(node)
+      for (const { from, to } of links) if (from === node || to === node) group.add(from).add(to)
+    }
+    groups.push([...group])
+  }
+  return groups
+}
+
 function byLongestPath(starts: readonly string[], calleesOf: (node: string) => readonly string[]): Map<string, number> {
   const seen = new Set<string>()
   const callersFirst: string[] = []

@@ -9,6 +9,8 @@ import { byKey, type Call, type CallEnd, type CallFilter, isInScope, rankOf, vol
 
 /** With more edges, lines cross too often to follow. */
 const MAX_EDGES = 40
+/** The limit if there are only namespaces. Most of them call each other, so their lines cross much more often. */
+const MAX_OVERVIEW_EDGES = 24
 
 /** A service, or the services of one namespace in one datacenter. */
 export interface GraphNode {
@@ -53,6 +55,7 @@ export function graphOf(
   drawn: ReadonlySet<string>,
 ): Graph {
   const { nodes, edges } = merge(calls, groupingRule(calls, filter, grouping))
+  const isOverview = nodes.every(({ isGroup, end }) => isGroup || end.service === '')
   const kept = edges
     .toSorted(
       (left, right) =>
@@ -60,14 +63,12 @@ export function graphOf(
         Number(drawn.has(right.key)) - Number(drawn.has(left.key)) ||
         volumeOf(right.figures) - volumeOf(left.figures),
     )
-    .slice(0, MAX_EDGES)
+    .slice(0, isOverview ? MAX_OVERVIEW_EDGES : MAX_EDGES)
   const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
-  // A group can have calls only within itself, and so no edge.
+  // A group can have calls only within itself, and so no edge. An overview keeps every group as a way to its services.
   const alone = nodes
-    .filter(
-      (node) =>
-        node.isGroup && !linked.has(node) && node.received.some(({ from, to }) => from.groupKey === to.groupKey),
-    )
+    .filter((node) => node.isGroup && !linked.has(node))
+    .filter(({ received }) => isOverview || received.some(({ from, to }) => from.groupKey === to.groupKey))
     .map((node) => ({ node, rank: rankOf(sumOfFigures(node.received.map(({ figures }) => figures))) }))
     .sort((left, right) => left.rank - right.rank)
     .slice(0, MAX_EDGES)

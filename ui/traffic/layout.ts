@@ -3,20 +3,24 @@
  * callees.
  *
  * Nothing can overlap. A node has a row for each edge that enters it, with room for the edge's label, and an edge that
- * passes a column has a lane of its own there. The result depends on the names only, so changing figures move nothing.
+ * passes a column has a track of its own there. The result depends on the names only, so changing figures move nothing.
  */
 import { localName } from '../intentions/namespaces.ts'
-import { columnsOf } from './columns.ts'
+import { columnsOf, spreadOut } from './columns.ts'
 import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 
 /** The width of the area before a node that holds the labels, and the height of one label's row. */
-export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 38]
+export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 42]
 export const ARROW_WIDTH = 7
 const [NODE_WIDTH, NODE_HEIGHT, TALL_NODE_HEIGHT, LANE_HEIGHT] = [136, 46, 64, 2]
+/** The distance between the lines in one lane. */
+const TRACK_GAP = 6
 /** A longer name may need a second line. */
 const CHARACTERS_PER_LINE = 12
 /** The range of the width between columns, in which lines curve. */
 const [MIN_BEND, MAX_BEND] = [42, 200]
+/** How far the shortest turn swings out, and the height from which a turn takes most of its gap. */
+const [MIN_SWING, LONG_TURN] = [22, 500]
 const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [16, 36, 10, 12]
 /** The graph may scroll sideways rather than have fewer columns. */
 const MIN_COLUMNS = 4
@@ -38,6 +42,8 @@ export interface Route {
 export interface Layout {
   readonly width: number
   readonly height: number
+  /** Where the first column starts. Only horizontal lines pass a column, so a band's title is free of lines there. */
+  readonly left: number
   readonly bands: readonly { readonly datacenter: string; readonly top: number; readonly height: number }[]
   /** By node key, in reading order: datacenter, column, row. */
   readonly boxes: ReadonlyMap<string, Box>
@@ -49,8 +55,10 @@ export interface Layout {
 interface Slot {
   readonly datacenter: string
   readonly column: number
-  readonly height: number
+  height: number
   readonly neighbours: Slot[]
+  /** For a lane, the callee of each edge in it. */
+  readonly callees: Slot[]
   /** The vertical centre. */
   y: number
 }
@@ -62,11 +70,11 @@ interface Slot {
  */
 export function layOut(graph: Graph, datacenters: readonly string[], available: number): Layout {
   const pitch = MIN_BEND + LABEL_WIDTH + NODE_WIDTH
-  const columns = columnsOf(
-    graph.nodes.map(({ key }) => key),
-    graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key })),
-    Math.max(MIN_COLUMNS, 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)),
-  )
+  const links = graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key }))
+  const bandOfNode = new Map(graph.nodes.map(({ key, datacenter }) => [key, datacenter]))
+  const fitting = 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)
+  const byCalls = columnsOf([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, fitting))
+  const columns = spreadOut(byCalls, links, bandOfNode, fitting)
   const { slots, nodeSlots, chains } = slotsOf(graph, columns)
   const count = Math.max(0, ...columns.values()) + 1
   const bands = arrange(slots, datacenters, count)
@@ -77,6 +85,7 @@ export function layOut(graph: Graph, datacenters: readonly string[], available: 
   const fixed = 2 * PADDING + before + after + count * NODE_WIDTH + (count - 1) * LABEL_WIDTH
   const bend = Math.max(MIN_BEND, Math.min(MAX_BEND, Math.floor((available - fixed) / Math.max(1, count - 1))))
   const leftOf = ({ column }: Slot) => PADDING + before + column * (NODE_WIDTH + bend + LABEL_WIDTH)
+  const roomAfter = (column: number) => (column < 0 || column === count - 1 ? MIN_BEND / 2 + PADDING : bend)
 
   const boxes = new Map<string, Box>()
   const routes = new Map<string, Route>()
@@ -91,11 +100,16 @@ export function layOut(graph: Graph, datacenters: readonly string[], available: 
       .sort(([, left], [, right]) => (left.at(-2)?.y ?? 0) - (right.at(-2)?.y ?? 0))
     for (const [row, [edge, chain]] of entering.entries()) {
       const y = slot.y + (row - (entering.length - 1) / 2) * ROW_HEIGHT
-      routes.set(edge.key, { path: pathOf(chain, y, leftOf), x: leftOf(slot), y })
+      routes.set(edge.key, { path: pathOf(chain, y, leftOf, roomAfter), x: leftOf(slot), y })
     }
   }
   const last = bands.at(-1)
-  return { width: fixed + (count - 1) * bend, height: last ? last.top + last.height : 0, bands, boxes, routes }
+  const height = last ? last.top + last.height : 0
+  return { width: fixed + (count - 1) * bend, height, left: PADDING + before, bands, boxes, routes }
+}
+
+function newSlot(datacenter: string, column: number, height: number): Slot {
+  return { datacenter, column, height, neighbours: [], callees: [], y: 0 }
 }
 
 /** Creates the slots, and for each edge the chain of slots from its caller through lanes to its callee. */
@@ -105,13 +119,7 @@ function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) 
     const rows = edges.filter(({ to }) => to === node).length
     const isTall = node.isGroup || localName(node.end.service, node.end.namespace).length > CHARACTERS_PER_LINE
     const height = Math.max(isTall ? TALL_NODE_HEIGHT : NODE_HEIGHT, rows * ROW_HEIGHT)
-    nodeSlots.set(node, {
-      datacenter: node.datacenter,
-      column: columns.get(node.key) ?? 0,
-      height,
-      neighbours: [],
-      y: 0,
-    })
+    nodeSlots.set(node, newSlot(node.datacenter, columns.get(node.key) ?? 0, height))
   }
   const lanes = new Map<string, Slot>()
   const chains = new Map<GraphEdge, readonly Slot[]>()
@@ -122,11 +130,13 @@ function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) 
     const passed = isForward
       ? Array.from({ length: to.column - from.column - 1 }, (_, step) => from.column + 1 + step)
       : Array.from({ length: from.column - to.column + 1 }, (_, step) => from.column - step)
-    // The edges of one caller share their lanes, which keeps the graph small.
+    // The edges of one caller run side by side in one lane, which keeps the graph small.
     const between = passed.map((column) => {
       const key = `${column} ${edge.from.key}`
-      const lane = lanes.get(key) ?? { datacenter: from.datacenter, column, height: LANE_HEIGHT, neighbours: [], y: 0 }
+      const lane = lanes.get(key) ?? newSlot(from.datacenter, column, LANE_HEIGHT)
       lanes.set(key, lane)
+      lane.height = LANE_HEIGHT + lane.callees.length * TRACK_GAP
+      lane.callees.push(to)
       return lane
     })
     let previous = from
@@ -200,10 +210,22 @@ function stack(wanted: readonly { slot: Slot; y: number }[], start: number, end:
   }
 }
 
+/** The height at which the edge to a callee passes a lane. Tracks are in the order of their callees. */
+function trackOf({ y, callees }: Slot, callee: Slot): number {
+  const track = callees.toSorted((left, right) => left.y - right.y).indexOf(callee)
+  return y + (track - (callees.length - 1) / 2) * TRACK_GAP
+}
+
 /** Draws a chain. A call that does not go to the right turns into its lanes, runs left, and turns again to its callee. */
-function pathOf(chain: readonly Slot[], endY: number, leftOf: (slot: Slot) => number): string {
+function pathOf(
+  chain: readonly Slot[],
+  endY: number,
+  leftOf: (slot: Slot) => number,
+  roomAfter: (column: number) => number,
+): string {
   const [from, ...rest] = chain
-  if (from === undefined) return ''
+  const callee = rest.at(-1)
+  if (from === undefined || callee === undefined) return ''
   let [x, y, previous, heading] = [leftOf(from) + NODE_WIDTH, from.y, from, 1]
   let path = `M${x} ${y}`
   for (const [index, slot] of rest.entries()) {
@@ -212,8 +234,11 @@ function pathOf(chain: readonly Slot[], endY: number, leftOf: (slot: Slot) => nu
     if (isTurn) heading = -heading
     const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + NODE_WIDTH]
     const [entry, exit] = heading === 1 ? [left, right] : [right, left]
-    const nextY = isLast ? endY : slot.y
-    const control = isTurn ? x - (heading * MIN_BEND * 2) / 3 : (x + entry) / 2
+    const nextY = isLast ? endY : trackOf(slot, callee)
+    // A longer turn swings wider, so that turns in one gap nest instead of merging.
+    const room = roomAfter(heading === 1 ? slot.column - 1 : slot.column)
+    const swing = Math.round(MIN_SWING + (room - MIN_SWING) * Math.tanh(Math.abs(nextY - y) / LONG_TURN))
+    const control = isTurn ? x - heading * swing : (x + entry) / 2
     path += `C${control} ${y} ${control} ${nextY} ${entry} ${nextY}H${exit}`
     ;[x, y, previous] = [exit, nextY, slot]
   }

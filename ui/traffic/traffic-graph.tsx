@@ -13,6 +13,7 @@ import {
   latencyText,
   percentText,
   sumOfFigures,
+  trafficHealth,
   volumeText,
 } from '../parts/traffic-figures.ts'
 import type { TrafficFigures } from '../server/traffic.ts'
@@ -23,6 +24,12 @@ import { trafficUrl } from './links.ts'
 
 /** A graph that is too wide shrinks to this scale, and then scrolls. */
 const MIN_ZOOM = 0.85
+/** With more edges, a line is hard to follow back, so its label names the caller. */
+const MAX_PLAIN_EDGES = 12
+/** A taller node has its name at the top, since its middle may be off the screen. */
+const MAX_CENTERED_HEIGHT = 400
+/** The border of a band and the padding of its title. */
+const BAND_TITLE_INSET = 5
 
 interface TrafficGraphProps {
   readonly graph: Graph
@@ -44,30 +51,32 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
     if (frame.current !== null) observer.observe(frame.current)
     return () => observer.disconnect()
   }, [])
-  const { width, height, bands, boxes, routes } = useMemo(
+  const { width, height, left, bands, boxes, routes } = useMemo(
     () => layOut(graph, datacenters, available),
     [graph, datacenters.join('\n'), available],
   )
   // The key of the node or edge under the pointer or with the keyboard focus.
   const [pointed, setPointed] = useState('')
   const lit = new Set(graph.edges.filter(({ key, from, to }) => [key, from.key, to.key].includes(pointed)))
+  const litKeys = new Set([...lit].flatMap(({ key, from, to }) => [key, from.key, to.key]))
   const pointing = (key: string) => {
     const [enter, leave] = [() => setPointed(key), () => setPointed('')]
-    return { onPointerEnter: enter, onPointerLeave: leave, onFocus: enter, onBlur: leave }
+    return { onPointerEnter: enter, onPointerLeave: leave, onFocus: enter, onBlur: leave, 'data-lit': litKeys.has(key) }
   }
   const nodes = new Map(graph.nodes.map((node) => [node.key, node]))
   const busiest = Math.max(1, ...graph.edges.map(({ figures }) => volumeOf(figures)))
-  // Later lines cover earlier ones where they share a lane.
+  // Later lines cover earlier ones where they cross.
   const lines = graph.edges.toSorted(
     (left, right) => Number(lit.has(left)) - Number(lit.has(right)) || rankOf(right.figures) - rankOf(left.figures),
   )
+  const namesCaller = graph.edges.length > MAX_PLAIN_EDGES
   const zoom = Math.max(MIN_ZOOM, Math.min(1, Math.floor((100 * available) / width) / 100))
   return (
     <div class="traffic-graph" ref={frame}>
       <div style={{ minWidth: `${width}px`, height: `${height}px`, zoom: String(zoom) }}>
         {bands.map(({ datacenter, top, height }) => (
           <div key={datacenter} class="band" style={{ top: `${top}px`, height: `${height}px` }}>
-            <bdi>{datacenter}</bdi>
+            <bdi style={{ marginLeft: `${left - BAND_TITLE_INSET}px` }}>{datacenter}</bdi>
           </div>
         ))}
         <svg width={width} height={height} aria-hidden="true">
@@ -95,7 +104,12 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
           return (
             <Fragment key={key}>
               {entering.map(({ edge, route }) => (
-                <EdgeLabel key={edge.key} edge={edge} route={route} events={pointing(edge.key)} onOpen={onOpen} />
+                <EdgeLabel
+                  key={edge.key}
+                  {...{ edge, route, namesCaller }}
+                  events={pointing(edge.key)}
+                  onOpen={onOpen}
+                />
               ))}
               <Node node={node} box={box} total={totals.get(node.end.key)} isFocus={isFocus} events={pointing(key)} />
             </Fragment>
@@ -106,7 +120,10 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
   )
 }
 
-type Events = Readonly<Record<'onPointerEnter' | 'onPointerLeave' | 'onFocus' | 'onBlur', () => void>>
+type Events = Readonly<Record<'onPointerEnter' | 'onPointerLeave' | 'onFocus' | 'onBlur', () => void>> & {
+  /** Whether the element is an end or the label of a highlighted line. */
+  readonly 'data-lit': boolean
+}
 
 function styleOf({ left, top, width, height }: Box) {
   return { left: `${left}px`, top: `${top}px`, width: `${width}px`, height: `${height}px` }
@@ -129,7 +146,8 @@ interface NodeProps {
 
 function Node({ node, box, total, isFocus, events }: NodeProps) {
   const { end, label, datacenter, isGroup, services, received } = node
-  const common = { style: styleOf(box), title: label, ...events }
+  const atTop = box.height > MAX_CENTERED_HEIGHT && { alignContent: 'start', paddingTop: '10px' }
+  const common = { style: { ...styleOf(box), ...atTop }, title: label, ...events }
   if (end.service === '') {
     return (
       <span {...common} class="node hidden-callers" title="Services that your token may not read">
@@ -157,13 +175,13 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
       </a>
     )
   }
-  const look = total === undefined ? 'passing' : lookOf(total)
+  const health = total === undefined ? 'passing' : trafficHealth(total)
   const latency = total === undefined || total.P95Ms === null ? '' : `p95 ${latencyText(total.P95Ms)}`
   return (
     <a {...common} class="node" href={trafficUrl({ focus: end.key })} aria-current={isFocus ? 'true' : undefined}>
       <span>
         <bdi class="name">{localName(end.service, end.namespace)}</bdi>
-        {(look === 'critical' || look === 'warning') && <HealthMark health={look} />}
+        {health !== 'passing' && <HealthMark health={health} />}
       </span>
       {where}
       <span>
@@ -177,12 +195,13 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
 interface EdgeLabelProps {
   readonly edge: GraphEdge
   readonly route: Route
+  readonly namesCaller: boolean
   readonly events: Events
   readonly onOpen: (call: Call) => void
 }
 
-/** The rate above the line and the problem below it. One call opens its details; several open their own graph. */
-function EdgeLabel({ edge, route: { x, y }, events, onOpen }: EdgeLabelProps) {
+/** The rate above the line and the problem or the caller below it. One call opens its details; several open their own graph. */
+function EdgeLabel({ edge, route: { x, y }, namesCaller, events, onOpen }: EdgeLabelProps) {
   const { from, to, calls, figures } = edge
   const description = `${callText(edge)}: ${figuresText(figures)}`
   const common = {
@@ -191,10 +210,13 @@ function EdgeLabel({ edge, route: { x, y }, events, onOpen }: EdgeLabelProps) {
     title: description,
     ...events,
   }
+  const problem = problemText(figures)
+  const caller = from.isGroup ? from.label : localName(from.label, from.end.namespace)
   const content = (
     <>
       <span class="unseen">{callText(edge)}: </span>
-      <span>{volumeText(figures)}</span> <strong>{problemText(figures)}</strong>
+      <span>{volumeText(figures)}</span>{' '}
+      {problem === '' && namesCaller ? <bdi aria-hidden="true">{caller}</bdi> : <strong>{problem}</strong>}
     </>
   )
   const [call] = calls
