@@ -289,6 +289,9 @@ test('every page is accessible: on a phone, in dark mode, and with a screen read
     'federation',
   ]
   for (const [how, options] of Object.entries({ light: {}, dark: { isDark: true }, small: { isSmall: true } })) {
+    // Calls give the federation map its figures.
+    const Samples = [{ Peer: 'hello-dc2', PeerDatacenter: 'dc2', Requests: 2_400 }]
+    await federation.client.expect('PUT', '/v1/internal/proxy-traffic/hello-dc1-sidecar-proxy', { body: { Samples } })
     const page = await federation.open('/ui/', options)
     for (const name of names) {
       await follow(page, `/ui/dc1/${name}`)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Locator, Page } from 'playwright-core'
+import type { TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import { assertUsable, follow, picture, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
@@ -12,6 +13,8 @@ const SIDECAR = '-sidecar-proxy'
 
 let federation: LocalFederation
 let page: Page
+/** The end of a minute that has all reports. */
+let endMs: number
 
 const put = (path: string, body: object) => federation.client.expect('PUT', path, { body })
 
@@ -64,7 +67,13 @@ before(async () => {
     { Peer: 'bank_payments', PeerDatacenter: 'dc2', Requests: 6_000, Errors: 1_200, Latency },
     { Peer: 'shop_cart', Denied: 4 },
   ])
+  // Servers keep 20-second slots for five minutes, so this minute stays the same when it is asked for later.
+  endMs = Math.ceil((Date.now() + 1_000) / 20_000) * 20_000
   page = await federation.open('/ui/')
+  // On a slow machine, the reports would leave the last minute before the tests have read them.
+  await page.route(/\/v1\/internal\/traffic\?(group=|.*window=1m)/, (route) =>
+    route.continue({ url: `${route.request().url()}&end=${endMs}` }),
+  )
 })
 after(() => federation?.stop())
 
@@ -75,9 +84,24 @@ const reads = (locator: Locator, expected: readonly RegExp[]) =>
     for (const [index, pattern] of expected.entries()) assert.match(texts[index] ?? '', pattern)
   })
 
+/** Waits until an element shows the rate of this many requests. The period is shorter while the servers are new. */
+const showsRate = (locator: Locator, requests: number, query: Record<string, string> = { end: String(endMs) }) =>
+  eventually(`the page shows the rate of ${requests} requests`, async () => {
+    const [, amount, thousands] = /^([\d.]+)(k?) req\/s/.exec((await locator.textContent()) ?? '') ?? []
+    const { Edges } = (await federation.client.json('GET', '/v1/internal/traffic', { query })) as TrafficSummary
+    const seconds = (Edges?.find(({ Source }) => Source === 'mobile')?.Figures.DurationMs ?? 0) / 1_000
+    const counted = Number(amount) * (thousands ? 1_000 : 1) * seconds
+    // The page rounds to two digits.
+    assert.ok(Math.abs(counted / requests - 1) <= 0.05, `${amount}${thousands} req/s for ${seconds} s`)
+  })
+
 test('the front page shows the calls between datacenters, and counts an unready pod once', async () => {
-  await reads(page.locator('.map .calls'), [/^[\d.]+k? req\/s, (19\.\d|20)% errors$/])
-  await reads(page.getByRole('row', { name: /^Service calls/ }).getByRole('cell'), [/req\/s, .* errors$/, /./])
+  await reads(page.locator('.map .calls'), [/^[\d.]+k? req\/s, 20% errors$/])
+  await showsRate(page.locator('.map .calls'), 6_000)
+  await reads(page.getByRole('row', { name: /^Service calls/ }).getByRole('cell'), [
+    / req\/s, 20% errors/,
+    /^(idle|\d conn)$/,
+  ])
   await reads(page.locator('.failures'), [/^1 failing check: shop\/cart in dc1$/])
   await assertUsable(page, 'the federation map with traffic')
 })
@@ -85,12 +109,14 @@ test('the front page shows the calls between datacenters, and counts an unready 
 test('the topology of a pod without upstreams shows its observed calls in all datacenters', async () => {
   await follow(page, '/ui/dc1/services/shop_web/topology')
   const side = (name: string) => page.getByRole('region', { name, exact: true }).getByRole('listitem')
-  await reads(side('Called by'), [/mobile\d+ req\/s, 2\.5% errorsallowed$/])
+  await reads(side('Called by'), [/mobile[\d.]+ req\/s, 2\.5% errorsallowed$/])
   await reads(side('Calls'), [
     /shop\/cart4 denieddenied$/,
     /bank\/paymentsdc2[\d.]+k? req\/s, 20% errorsallowed$/,
     /orders3 connallowed$/,
   ])
+  await showsRate(side('Called by').locator('.figures'), 600)
+  await showsRate(side('Calls').filter({ hasText: 'payments' }).locator('.figures'), 6_000)
   await picture(page, 'service-calls')
   await assertUsable(page, 'the topology with observed calls')
 })
@@ -99,6 +125,7 @@ test('a service has charts of rate, errors and latency, or of connections for TC
   await page.getByRole('navigation', { name: 'Service details' }).getByRole('link', { name: 'Traffic' }).click()
   const received = page.getByRole('region', { name: 'Calls received' })
   await reads(received.locator('dd'), [/ req\/s$/, /^2\.5%$/, /^(3\.9|4\.[01]) ms$/, /^(1\.9|2\.[01]) s$/, / s$/])
+  await showsRate(received.locator('dd').first(), 600, { window: '5m' })
   await received.getByRole('img', { name: /^Errors from .* at most 2\.5%$/ }).waitFor()
   const made = page.getByRole('region', { name: 'Calls made' })
   await reads(made.getByRole('rowheader'), [/^bank\/payments dc2$/, /^shop\/cart/, /^orders/])
