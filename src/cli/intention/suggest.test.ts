@@ -8,10 +8,11 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
-import { TrafficSample } from '#codec'
+import { parseGoJson, TrafficSample } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { runCommand } from '../test-run.ts'
+import { SuggestInputs } from './suggest-inputs.ts'
 
 const ROOT = '7c4f1a52-0d8e-4b6a-9c33-5e2f8a1b7d90'
 
@@ -49,6 +50,10 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(stderr, /get no intention:\n.*\n +bad in dc1 +shop\/api\n/)
   assert.match(stderr, /no observed call used:\n.*\n +old +shop\/api\n/)
   assert.match(stderr, /afterwards, delete the intention from \* to \*\.\n/)
+
+  // With -context, the command reads this from a server pod. The entries have hashes of 64 bits.
+  const dumped = SuggestInputs.fromJson(parseGoJson((await succeed('intention suggest -dump-inputs')).stdout), '', {})
+  assert.deepEqual(dumped.Intentions.map(({ Name }) => Name).sort(), ['*', 'shop_api'])
 
   const rules = 'service "shop_api" { policy = "read" } mesh = "read"'
   await succeed('acl policy create -name=team -rules=-', rules)

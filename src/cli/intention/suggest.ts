@@ -112,7 +112,7 @@ suggestion, the intentions that no call used, and warnings about calls that coul
 
     const suggest = async (inputs: SuggestInputs) => {
       if (flags.bool('dump-inputs')) {
-        print(JSON.stringify(SuggestInputs.toJson(inputs)))
+        print(goJson(SuggestInputs.toJson(inputs)))
         return 0
       }
       const { suggestIntentions } = await import('#mesh')

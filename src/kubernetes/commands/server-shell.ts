@@ -1,6 +1,7 @@
 /**
  * Runs the `hanse` commands that print JSON in a ready server pod of a release.
  */
+import { parseGoJson } from '#codec'
 import { isReady, type Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -42,7 +43,8 @@ export async function runInServer(
   const server = await readyServer(settings, tools)
   const command = ['hanse', ...words.map(shellWord)].join(' ')
   const answer = await execInServer(command, { settings, server }, tools)
-  if (typeof answer === 'string') return JSON.parse(answer)
+  // The hash of a config entry has 64 bits, which JSON.parse would round.
+  if (typeof answer === 'string') return parseGoJson(answer, Number.POSITIVE_INFINITY)
   const hint = answer.text.startsWith('Unknown command') ? 'upgrade the servers' : (answer.hint ?? '')
   throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: server.metadata.name, reason: answer.text, hint })
 }
