@@ -260,6 +260,12 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },
 }
 
+/**
+ * Keeps the reports off the xDS stream's connection. A server of `1fa59881` holds the buffers of each report that it has
+ * refused until the connection closes. After 100 it accepts no further stream there, and after 200 it ends the xDS stream.
+ */
+const CONNECTION_PER_STREAM = { common_http_protocol_options: { max_requests_per_connection: 1 } }
+
 function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
   const {
     server: { at, tls },
@@ -273,7 +279,7 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...(filters.length > 0 ? http2WithFilters(filters) : HTTP2),
+    ...(filters.length > 0 ? http2WithFilters(filters, reports ? CONNECTION_PER_STREAM : {}) : HTTP2),
     ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
   })
 }

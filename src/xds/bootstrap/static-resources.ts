@@ -23,8 +23,8 @@ const UPSTREAM_CODEC: HttpFilter = {
 /** Protocol options for gRPC clusters. */
 export const HTTP2 = protocolOptions({ http2_protocol_options: {} })
 /** Protocol options for a gRPC cluster with upstream HTTP filters. */
-export const http2WithFilters = (filters: readonly HttpFilter[]) =>
-  protocolOptions({ http2_protocol_options: {} }, { http_filters: [...filters, UPSTREAM_CODEC] })
+export const http2WithFilters = (filters: readonly HttpFilter[], more: Message<typeof HTTP_OPTIONS> = {}) =>
+  protocolOptions({ http2_protocol_options: {} }, { ...more, http_filters: [...filters, UPSTREAM_CODEC] })
 /** Protocol options for Envoy's admin interface. */
 export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 
