@@ -45,6 +45,15 @@ for (const release of ['dcb3d7b', '823aa0a'] as const) {
         const { body } = await server.ask('GET', '/v1/operator/autopilot/health')
         assert.equal(JSON.parse(String(body)).Healthy, true)
       })
+      const gaps = dc.servers.flatMap(({ command, name }) =>
+        command === earlier ? [`server ${name}: runs an earlier release`] : [],
+      )
+      await eventually('a traffic query names the servers that are not upgraded', async () => {
+        const [{ Status, Detail }] = JSON.parse(
+          String((await server.ask('GET', '/v1/internal/traffic')).body),
+        ).Datacenters
+        assert.deepEqual([Status, Detail], [gaps.length > 0 ? 'partial' : 'ok', gaps.join('; ')])
+      })
     }
     running = false
     const written = (await Promise.all(writing)).flat()
