@@ -11,6 +11,9 @@ import { installedRelease } from './releases.ts'
 import { execInServer } from './server-exec.ts'
 import { shellWord } from './waiting-pods.ts'
 
+/** How the CLI rejects a command that it does not have: since 0.2.0, and in 0.1.0. */
+const UNKNOWN_COMMAND = /^(?:Unknown command |Run ".*": there is no such command)/
+
 async function readyServer(settings: ControllerSettings, tools: ClusterTools): Promise<Pod> {
   const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
   const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isReady)
@@ -45,6 +48,8 @@ export async function runInServer(
   const answer = await execInServer(command, { settings, server }, tools)
   // The hash of a config entry has 64 bits, which JSON.parse would round.
   if (typeof answer === 'string') return parseGoJson(answer, Number.POSITIVE_INFINITY)
-  const hint = answer.text.startsWith('Unknown command') ? 'upgrade the servers' : (answer.hint ?? '')
-  throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: server.metadata.name, reason: answer.text, hint })
+  const cause = UNKNOWN_COMMAND.test(answer.text)
+    ? { reason: 'the server runs an earlier release, which does not have this command', hint: 'upgrade the servers' }
+    : { reason: answer.text, hint: answer.hint ?? '' }
+  throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: server.metadata.name, ...cause })
 }

@@ -166,6 +166,11 @@ test('a command in a server pod gets its arguments as they are, and its failure 
   assert.match(String(at(answer, 'script')), / hanse traffic '-service=a b;c' /)
   cluster.exec = async () => 'no'
   await assert.rejects(runInServer(['traffic'], undefined, cluster), /Failed to run "hanse traffic" in pod server/)
+  // The output of 1fa59881.
+  const output = 'Run "traffic": there is no such command\nhint: `hanse help` lists the commands\n'
+  const kubectl = cluster.kubectl.bind(cluster)
+  cluster.kubectl = async (args) => (args[0] === 'exec' ? output : kubectl(args))
+  await assert.rejects(runInServer(['traffic'], undefined, cluster), /the server runs an earlier release/)
 })
 
 test('text with Unicode line breaks or invisible characters stays one visible scalar', () => {
