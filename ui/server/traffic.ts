@@ -2,7 +2,7 @@
  * Observed service traffic: the types of the two traffic routes (src/codec/shapes/traffic.ts), and hooks that poll them.
  */
 import { type Live, useLive } from './live.ts'
-import { withQuery } from './request.ts'
+import { RequestError, withQuery } from './request.ts'
 
 /** The figures of an edge, of a service, or of one step in a series. `Requests` is 0 for TCP traffic. */
 export interface TrafficFigures {
@@ -92,12 +92,23 @@ export type TrafficQuery = {
   readonly group?: 'datacenter'
 }
 
+const EARLIER_RELEASE = new RequestError(
+  404,
+  'The server that responded runs an earlier release of Hanse, which does not collect traffic.',
+)
+
+/** During a rolling upgrade, a load balancer can send the request to a server that does not have the route. */
+function usePolled<T>(path: string, query: TrafficQuery): Live<T> {
+  const live = useLive<T>(withQuery(path, query), { polls: true })
+  return live.error?.status === 404 ? { ...live, error: EARLIER_RELEASE } : live
+}
+
 /** Watches the services and edges that match a query. */
 export function useTraffic(query: TrafficQuery = {}): Live<TrafficSummary> {
-  return useLive(withQuery('/v1/internal/traffic', query), { polls: true })
+  return usePolled('/v1/internal/traffic', query)
 }
 
 /** Watches one service's traffic over time. */
 export function useTrafficSeries(query: TrafficQuery & { readonly service: string }): Live<TrafficSeries> {
-  return useLive(withQuery('/v1/internal/traffic/series', query), { polls: true })
+  return usePolled('/v1/internal/traffic/series', query)
 }
