@@ -1,6 +1,6 @@
 /**
  * What traffic reports cost a server. Each simulated Envoy is a service of its own with ten busy upstreams, and sends a
- * report of about 80 kB every five seconds. Its connection exists before the measurement, as that of its xDS stream would.
+ * report of about 110 kB every five seconds. Its connection exists before the measurement, as that of its xDS stream would.
  */
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
@@ -8,8 +8,9 @@ import { freePorts } from '#local'
 import { REPORT_INTERVAL_MS } from '#traffic'
 import { METRICS_PATH } from '#xds'
 import { framed, GrpcTestCall, grpcSession } from '../src/net/testing/grpc-fixture.ts'
-import { clusterOf, metricsReport } from '../src/xds/traffic/testing/report-fixture.ts'
+import { metricsReport } from '../src/xds/traffic/testing/report-fixture.ts'
 import { TestBed } from '../test/support/federation.ts'
+import { busyReport } from './envoy-report.ts'
 import { cpuUsOf, memoryOf } from './process-use.ts'
 
 const UPSTREAMS = 10
@@ -17,16 +18,6 @@ const BATCH = 50
 /** Reports are spread over the interval in this many groups. */
 const TICKS = 500
 const NODE = 'apps'
-/** Statistics that the server skips. Envoy sends about 40 for each upstream, and 10 kB that belong to none. */
-const unwanted = (count: number) =>
-  Object.fromEntries(Array.from({ length: count }, (_, at) => [`upstream_other_statistic_${at}_total`, 1]))
-const BUSY = {
-  ...unwanted(40),
-  ...{ upstream_rq_completed: 500, upstream_rq_total: 500, upstream_rq_5xx: 3, upstream_cx_active: 4 },
-  ...{ upstream_cx_tx_bytes_total: 120_000, upstream_cx_rx_bytes_total: 900_000 },
-  upstream_rq_time: { count: 500, times: [1, 3, 6, 12, 25, 40, 95, 130, 240, 260] },
-}
-
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
 
 const registration = (at: number) => {
@@ -68,8 +59,8 @@ export async function serverCost(proxies: number, intervals = 8): Promise<{ perc
     const envoys = sessions.map((session, at) => {
       const call = new GrpcTestCall(session, METRICS_PATH, undefined)
       call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
-      const clusters = numbers(UPSTREAMS).map((each) => [clusterOf(`s${(at + each + 1) % proxies}`), BUSY])
-      return { call, report: framed(metricsReport({ ...Object.fromEntries(clusters), local_app: unwanted(120) })) }
+      const upstreams = numbers(UPSTREAMS).map((each) => `s${(at + each + 1) % proxies}`)
+      return { call, report: framed(busyReport(upstreams)) }
     })
     const report = async () => {
       const beginMs = performance.now()

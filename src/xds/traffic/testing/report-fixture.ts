@@ -18,6 +18,7 @@ export type Value = number | { readonly count: number; readonly times: readonly 
 /** Encodes a length-delimited field. */
 export const field = (number: number, ...parts: readonly Uint8Array[]): Uint8Array =>
   new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(Buffer.concat(parts)).finish()
+const text = (number: number, value: string) => field(number, Buffer.from(value))
 const double = (number: number, value: number) => new BinaryWriter().tag(number, WireType.Bit64).double(value).finish()
 const varint = (number: number, value: number) => new BinaryWriter().tag(number, WireType.Varint).uint64(value).finish()
 
@@ -26,6 +27,10 @@ function metric(name: string, value: Value): Uint8Array {
   const quantiles = value.times.map((ms, index) => field(3, double(1, QUANTILES[index] ?? 1), double(2, ms)))
   return field(4, varint(1, value.count), double(2, 0), ...quantiles)
 }
+
+/** Encodes one statistic of a StreamMetricsMessage. */
+export const statistic = (name: string, value: Value): Uint8Array =>
+  field(2, text(1, name), varint(3, 0), field(4, metric(name, value), varint(6, 1.8e12)))
 
 /**
  * Returns a StreamMetricsMessage.
@@ -37,12 +42,9 @@ export function metricsReport(
   clusters: Readonly<Record<string, Readonly<Record<string, Value>>>>,
   proxy?: { readonly id: string; readonly node: string },
 ): Buffer {
-  const text = (number: number, value: string) => field(number, Buffer.from(value))
   const metadata = proxy && field(3, field(1, text(1, 'node_name'), field(2, text(3, proxy.node))))
   const families = Object.entries(clusters).flatMap(([cluster, stats]) =>
-    Object.entries(stats).map(([name, value]) =>
-      field(2, text(1, `cluster.${cluster}.${name}`), varint(3, 0), field(4, metric(name, value), varint(6, 1.8e12))),
-    ),
+    Object.entries(stats).map(([name, value]) => statistic(`cluster.${cluster}.${name}`, value)),
   )
   return Buffer.concat([...(metadata ? [field(1, field(1, text(1, proxy.id), metadata))] : []), ...families])
 }
