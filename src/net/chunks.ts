@@ -24,17 +24,27 @@ export class CollectedBytes {
   #buffer: Buffer = EMPTY
   #length = 0
   #isClosed = false
+  /** False while the buffer is a chunk, whose memory belongs to someone else. */
+  #isOwn = false
 
   get length(): number {
     return this.#length
   }
 
-  add(chunk: Buffer): void {
+  /** Whether bytes() is a copy, whose memory nobody else uses. */
+  get isCopy(): boolean {
+    return this.#isOwn
+  }
+
+  /** @param expected - the length that the bytes will reach, if known; the buffer then grows only once */
+  add(chunk: Buffer, expected = 0): void {
     if (this.#isClosed) return
     const length = this.#length + chunk.length
-    if (this.#length === 0) this.#buffer = chunk
-    else {
-      if (length > this.#buffer.length) this.#grow(length)
+    if (this.#length === 0) {
+      this.#buffer = chunk
+      this.#isOwn = false
+    } else {
+      if (length > this.#buffer.length) this.#grow(Math.max(length, expected))
       chunk.copy(this.#buffer, this.#length)
     }
     this.#length = length
@@ -71,5 +81,6 @@ export class CollectedBytes {
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#buffer.length, MAX_COALESCED_BYTES))
     this.#buffer.copy(larger, 0, 0, this.#length)
     this.#buffer = larger
+    this.#isOwn = true
   }
 }

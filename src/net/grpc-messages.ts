@@ -32,7 +32,7 @@ export async function* messagesOf(
   if (received.length > 0) throw truncated()
 }
 
-/** Handles one message of a streamed request, and returns whether it wants more. */
+/** Handles one message of a streamed request, and returns whether it wants more. It must not keep the message. */
 export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
 
 /**
@@ -66,7 +66,10 @@ export function forEachMessage(
   const deliver = () => {
     try {
       while (state === 'reading' && hasMessage(received, maxBytes, onLength)) {
-        const wantsMore = handle(takeMessage(received))
+        const message = takeMessage(received)
+        const wantsMore = handle(message)
+        // A message that arrived slowly is in V8's old generation, where it would stay for minutes.
+        if (wantsMore === true && received.isCopy && received.length === 0) (message.buffer as ArrayBuffer).transfer(0)
         if (wantsMore === false) stop()
         else if (wantsMore !== true) {
           state = 'waiting'
@@ -81,7 +84,9 @@ export function forEachMessage(
     }
   }
   const onData = (chunk: Buffer) => {
-    received.add(chunk)
+    // While reading, hasMessage() has already accepted the length of an incomplete message.
+    const isKnown = state === 'reading' && received.length >= PREFIX_BYTES
+    received.add(chunk, isKnown ? PREFIX_BYTES + lengthOf(received) : 0)
     deliver()
   }
   stream.on('data', onData).once('end', deliver).once('close', deliver)

@@ -199,3 +199,22 @@ test('serveGrpc() delivers streamed request messages as they arrive, however the
   cut.stream.end(framed(Buffer.from('abc')).subarray(0, 6))
   assert.equal((await cut.end()).status, '3')
 })
+
+test('forEachMessage() frees a message that it has assembled, and leaves the following ones whole', async () => {
+  const sent = [200_000, 3, 70_000, 0, 5, 100_000].map((length, at) => Buffer.alloc(length, at))
+  const copies: Buffer[] = []
+  let last: Buffer | undefined
+  const { call } = await serving(
+    async function* ({ forEachMessage }) {
+      await forEachMessage?.((message) => {
+        last = message
+        return copies.push(Buffer.from(message)) > 0
+      })
+      yield Buffer.alloc(0)
+    },
+    { streamed: new Set(['/a.B/C']) },
+  )
+  assert.equal((await call(Buffer.concat(sent.map((each) => framed(each)))).end()).status, '0')
+  assert.deepEqual(copies, sent)
+  assert.equal(last?.length, 0)
+})
