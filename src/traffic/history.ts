@@ -24,7 +24,7 @@ export interface Rows<R extends Row> {
 
 interface Slot {
   readonly startMs: number
-  readonly bytes: Uint8Array
+  readonly bytes: Uint8Array<ArrayBuffer>
 }
 
 /** The size at which the current second's records are merged early. */
@@ -78,9 +78,14 @@ export class History<R extends Row> {
   /** The slots of each of `TIERS`, oldest first. */
   readonly #tiers: Slot[][] = TIERS.map(() => [])
   readonly #tally = new Tally()
-  /** The tallies of the current second in the order of their arrival, and the start and end offsets of each row's. */
-  #log = new Packer()
-  readonly #logged = new Map<R, number[]>()
+  /**
+   * The tallies of the current second in the order of their arrival, with the row and the end offset of each. The
+   * arrays are reused: whatever lives for a second reaches V8's old generation, and stays there for minutes.
+   */
+  readonly #log = new Packer()
+  readonly #loggedRows: (R | undefined)[] = []
+  readonly #loggedEnds: number[] = []
+  #logged = 0
   #currentMs = 0
 
   constructor(rows: Rows<R>) {
@@ -91,9 +96,8 @@ export class History<R extends Row> {
   add(row: R, tally: Tally): void {
     const start = this.#log.length
     tally.pack(this.#log)
-    const offsets = this.#logged.get(row)
-    if (offsets === undefined) this.#logged.set(row, [start, this.#log.length])
-    else offsets.push(start, this.#log.length)
+    this.#loggedRows[this.#logged] = row
+    this.#loggedEnds[this.#logged++] = this.#log.length
     this.#rows.resized(row, this.#log.length - start)
     if (this.#log.length > MAX_LOG_BYTES) this.#closeSlot()
   }
@@ -124,23 +128,28 @@ export class History<R extends Row> {
   }
 
   #closeSlot(): void {
-    if (this.#logged.size === 0) return
+    if (this.#logged === 0) return
+    const [rows, ends] = [this.#loggedRows, this.#loggedEnds]
     const writer = new SlotWriter()
     const log = new Unpacker(this.#log.bytes)
-    for (const [row, offsets] of [...this.#logged].sort(([left], [right]) => left.id - right.id)) {
+    // The sort is stable, so each row's tallies stay in order.
+    const order = Array.from({ length: this.#logged }, (_, at) => at).sort((a, b) => rows[a]!.id - rows[b]!.id)
+    for (let next = 0; next < order.length; ) {
+      const row = rows[order[next]!]!
       this.#tally.clear()
       let before = 0
-      for (let at = 0; at < offsets.length; at += 2) {
-        const end = offsets[at + 1] ?? 0
-        log.at = offsets[at] ?? 0
-        before += end - log.at
-        this.#tally.unpack(log, end)
+      for (; next < order.length && rows[order[next]!] === row; next++) {
+        const at = order[next]!
+        log.at = at === 0 ? 0 : ends[at - 1]!
+        before += ends[at]! - log.at
+        this.#tally.unpack(log, ends[at]!)
       }
       this.#rows.resized(row, writer.write(row.id, this.#tally) - before)
     }
     this.#tiers[0]?.push(writer.finish(this.#currentMs))
-    this.#logged.clear()
-    this.#log = new Packer()
+    rows.fill(undefined, 0, this.#logged)
+    this.#logged = 0
+    this.#log.length = 0
   }
 
   /** Merges slots into `writer`, or drops them if there is none. */
@@ -150,6 +159,8 @@ export class History<R extends Row> {
       const before = this.#sum(cursors, row)
       if (before > 0) this.#rows.resized(row, (writer?.write(row.id, this.#tally) ?? 0) - before)
     }
+    // This frees the memory now. V8 would wait until tens of megabytes of old slots had piled up.
+    for (const { bytes } of slots) bytes.buffer.transfer(0)
   }
 
   #sum(cursors: readonly Cursor[], row: R): number {

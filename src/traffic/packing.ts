@@ -20,7 +20,7 @@ export class Packer {
   uint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES)
     let rest = Math.min(value, Number.MAX_SAFE_INTEGER)
-    for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest % 128) + 128
+    for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest & 127) | 128
     this.bytes[this.length++] = rest
   }
 
@@ -31,7 +31,7 @@ export class Packer {
   }
 
   /** Returns a copy without spare room. */
-  copy(): Uint8Array {
+  copy(): Uint8Array<ArrayBuffer> {
     return this.bytes.slice(0, this.length)
   }
 }

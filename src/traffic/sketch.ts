@@ -81,7 +81,7 @@ export class LatencySketch {
   unpack(unpacker: Unpacker, end: number): void {
     for (let bucket = 0; unpacker.at < end; bucket++) {
       const value = unpacker.uint()
-      if (value % 2 === 1) bucket += unpacker.uint()
+      if (value & 1) bucket += unpacker.uint()
       if (bucket >= BUCKETS) break
       this.#addTo(bucket, Math.floor(value / 2))
     }

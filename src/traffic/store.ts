@@ -101,8 +101,11 @@ interface Edge extends EdgeEnds {
 interface Proxy {
   readonly service: Service
   reportedMs: number
-  openEdges: Edge[]
-  openCounts: number[]
+  /** Each report overwrites these arrays, because new ones would live long enough to reach V8's old generation. */
+  readonly openEdges: Edge[]
+  readonly openCounts: number[]
+  /** How many entries the latest report has written. */
+  openLength: number
 }
 
 /** A substring keeps its whole parent string alive, which may be a large report. */
@@ -144,7 +147,7 @@ export class TrafficStore implements TrafficSink {
     const key = `${reporter.proxy}\0${reporter.service}`
     let proxy = this.#proxies.get(key)
     if (proxy === undefined && this.#quotas.proxies.allows(service.accounts.proxies, 1)) {
-      proxy = { service, reportedMs: nowMs, openEdges: [], openCounts: [] }
+      proxy = { service, reportedMs: nowMs, openEdges: [], openCounts: [], openLength: 0 }
       this.#quotas.proxies.charge(service.accounts.proxies, 1)
       this.#proxies.set(detached(key), proxy)
     }
@@ -153,6 +156,8 @@ export class TrafficStore implements TrafficSink {
       proxy.reportedMs = nowMs
       const closed = this.#closeConnections(proxy)
       this.#addAll(service, samples, proxy)
+      proxy.openEdges.length = proxy.openLength
+      proxy.openCounts.length = proxy.openLength
       for (const edge of proxy.openEdges) closed.delete(edge)
       this.#recordOpen(closed)
     }
@@ -286,9 +291,9 @@ export class TrafficStore implements TrafficSink {
     edge.offset = (edge.offset + GOLDEN_RATIO) % 1
     edge.series.add(sample, tally)
     const open = tally.counts[AT.OpenConnections] ?? 0
-    if (open > 0) {
-      proxy?.openEdges.push(edge)
-      proxy?.openCounts.push(open)
+    if (open > 0 && proxy !== undefined) {
+      proxy.openEdges[proxy.openLength] = edge
+      proxy.openCounts[proxy.openLength++] = open
       edge.open += open
       bytes.charge(service.accounts.bytes, OPEN_ENTRY_BYTES)
     }
@@ -339,8 +344,7 @@ export class TrafficStore implements TrafficSink {
     const { openEdges, openCounts } = proxy
     for (const [at, edge] of openEdges.entries()) edge.open = Math.max(0, edge.open - (openCounts[at] ?? 0))
     this.#quotas.bytes.charge(proxy.service.accounts.bytes, -openEdges.length * OPEN_ENTRY_BYTES)
-    proxy.openEdges = []
-    proxy.openCounts = []
+    proxy.openLength = 0
     return new Set(openEdges)
   }
 
