@@ -14,6 +14,13 @@ import { samplesOf } from './samples.ts'
 /** How long the callee of a cluster is remembered, and for how many clusters. */
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
 
+interface KnownCallee {
+  readonly callee: Callee | undefined
+  /** Whether the cluster's name alone gives the callee. It is then remembered for as long as reports name it. */
+  readonly isFixed: boolean
+  isKept: boolean
+}
+
 /** The dependencies of `EnvoyCollector`. */
 export interface CollectorDependencies {
   readonly sink: TrafficSink
@@ -26,8 +33,8 @@ export interface CollectorDependencies {
 /** Delivers the reports of one server's Envoys to its traffic store. */
 export class EnvoyCollector {
   readonly #dependencies: CollectorDependencies
-  readonly #callees = new Map<string, Callee | undefined>()
-  /** A timer empties `#callees`, because its names come from reports, and no further report may arrive. */
+  readonly #callees = new Map<string, KnownCallee>()
+  /** A timer prunes `#callees`, because its names come from reports, and no further report may arrive. */
   #expiry: Timer | undefined
 
   constructor(dependencies: CollectorDependencies) {
@@ -52,8 +59,12 @@ export class EnvoyCollector {
   }
 
   readonly #forgetCallees = (): void => {
-    this.#callees.clear()
-    this.#expiry = undefined
+    for (const [cluster, known] of this.#callees) {
+      if (known.isKept) known.isKept = false
+      else this.#callees.delete(cluster)
+    }
+    const { clock } = this.#dependencies
+    this.#expiry = this.#callees.size > 0 ? clock.after(CALLEES.ttlMs, this.#forgetCallees) : undefined
   }
 
   /** A shared sidecar calls as its first service. Its other services make no calls, but are not silent either. */
@@ -69,12 +80,24 @@ export class EnvoyCollector {
 
   #calleeOf(cluster: string): Callee | undefined {
     const known = this.#callees.get(cluster)
-    if (known !== undefined || this.#callees.has(cluster)) return known
-    const { value } = this.#dependencies.state.read((tx) =>
-      calleeOf(cluster, { entries: entrySource(tx), serviceOfQuery: (name) => serviceOfQuery(tx, name) }),
-    )
-    this.#callees.set(cluster, value)
-    return value
+    if (known !== undefined) {
+      known.isKept = known.isFixed
+      return known.callee
+    }
+    let isFixed = true
+    const read = <T>(query: (tx: ReadTx) => T): T => {
+      isFixed = false
+      return this.#dependencies.state.read(query).value
+    }
+    const callee = calleeOf(cluster, {
+      entries: {
+        get: (kind, name) => read((tx) => entrySource(tx).get(kind, name)),
+        all: (kind) => read((tx) => entrySource(tx).all(kind)),
+      },
+      serviceOfQuery: (name) => read((tx) => serviceOfQuery(tx, name)),
+    })
+    this.#callees.set(cluster, { callee, isFixed, isKept: false })
+    return callee
   }
 }
 

@@ -51,8 +51,13 @@ const ENDINGS = [
   })),
 ]
 const isGrpc = (stat: Stat): stat is GrpcStat => stat === 'grpcErrors' || stat === 'grpcUnavailable'
-/** ENDINGS by their last byte. */
-const ENDINGS_BY_BYTE = Array.from({ length: 256 }, (_, byte) => ENDINGS.filter(({ bytes }) => bytes.at(-1) === byte))
+/** Mixes the last two bytes of a name. */
+const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + name[end - 1]!) & 1023
+/** ENDINGS by their key. Most keys have none. */
+const ENDINGS_BY_KEY = Array.from({ length: 1024 }, (_, key) => {
+  const endings = ENDINGS.filter(({ bytes }) => endingKey(bytes, bytes.length) === key)
+  return endings.length > 0 ? endings : undefined
+})
 
 /** Protobuf tags: the field number, shifted, and the wire type. */
 const TAG = {
@@ -68,10 +73,19 @@ const TAG = {
   quantile: 0x1a,
 } as const
 
+/** A statistic's name without its last part. */
+interface Scope {
+  readonly start: number
+  readonly length: number
+  readonly cluster: string | undefined
+  readonly hasMethod: boolean
+}
+
 /** Reads nested messages in place. A caller passes the end of the message that it is in. */
 class Cursor {
   readonly #bytes: Buffer
   readonly #view: DataView
+  readonly #scopes = new Map<number, Scope>()
   at = 0
 
   constructor(bytes: Buffer) {
@@ -80,6 +94,11 @@ class Cursor {
   }
 
   varint(end: number): number {
+    // Most numbers have one byte. This method is short, so that V8 inlines it.
+    return this.at < end && this.#bytes[this.at]! < 0x80 ? this.#bytes[this.at++]! : this.#longVarint(end)
+  }
+
+  #longVarint(end: number): number {
     let value = 0
     for (let scale = 1; this.at < end && scale < 2 ** 70; scale *= 128) {
       const byte = this.#bytes[this.at++]!
@@ -105,22 +124,46 @@ class Cursor {
     const start = this.at
     const name = this.#bytes
     this.at = stop
-    if (stop === start || stop - start > MAX_NAME_BYTES) return undefined
-    for (const { stat, bytes, nameBytes } of ENDINGS_BY_BYTE[name[stop - 1]!]!) {
+    if (stop - start < PREFIX.length || stop - start > MAX_NAME_BYTES) return undefined
+    const endings = ENDINGS_BY_KEY[endingKey(name, stop)]
+    if (endings === undefined) return undefined
+    for (let each = 0; each < endings.length; each++) {
+      const { stat, bytes, nameBytes } = endings[each]!
       const from = stop - bytes.length
-      let at = from < start ? 0 : bytes.length
-      while (at > 0 && name[from + at - 1] === bytes[at - 1]) at--
-      if (at > 0 || from < start) continue
-      const text = name.toString('utf8', start, stop - nameBytes - 1)
-      const infix = text.indexOf(GRPC_INFIX)
-      if (!text.startsWith(PREFIX) || isGrpc(stat) !== infix >= 0) return undefined
-      return { stat, cluster: text.slice(PREFIX.length, infix < 0 ? text.length : infix + '.consul'.length) }
+      if (from < start) continue
+      let at = 0
+      while (at < bytes.length && name[from + at] === bytes[at]) at++
+      if (at < bytes.length) continue
+      const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
+      return cluster !== undefined && isGrpc(stat) === hasMethod ? { stat, cluster } : undefined
     }
     return undefined
   }
 
+  /** Decodes a scope, unless it is the last one that had the same hash. */
+  #scope(start: number, length: number): Scope {
+    let hash = length
+    for (let at = start; at + 4 <= start + length; at += 4) hash = (Math.imul(hash, 31) + this.#view.getInt32(at)) | 0
+    const known = this.#scopes.get(hash)
+    if (known?.length === length && this.#isSame(known.start, start, length)) return known
+    const text = this.#bytes.toString('utf8', start, start + length)
+    const infix = text.indexOf(GRPC_INFIX)
+    const stop = infix < 0 ? text.length : infix + '.consul'.length
+    const cluster = text.startsWith(PREFIX) ? text.slice(PREFIX.length, stop) : undefined
+    const scope = { start, length, cluster, hasMethod: infix >= 0 }
+    this.#scopes.set(hash, scope)
+    return scope
+  }
+
+  #isSame(left: number, right: number, length: number): boolean {
+    let at = 0
+    while (at + 4 <= length && this.#view.getInt32(left + at) === this.#view.getInt32(right + at)) at += 4
+    while (at < length && this.#bytes[left + at] === this.#bytes[right + at]) at++
+    return at === length
+  }
+
   skip(tag: number, end: number): void {
-    const type = tag % 8
+    const type = tag & 7
     if (type === 0) this.varint(end)
     else if (type === 2) this.at = this.span(end)
     else if (type === 1 || type === 5) this.at = this.#ahead(type === 1 ? 8 : 4, end)
@@ -129,7 +172,7 @@ class Cursor {
 
   #ahead(length: number, end: number): number {
     if (length > end - this.at) throw new Error('a field is truncated')
-    return this.at + length
+    return (this.at + length) | 0
   }
 }
 

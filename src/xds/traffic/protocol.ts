@@ -17,7 +17,7 @@ export const CEL_FILTER = 'envoy.access_loggers.extension_filters.cel'
 /** An Envoy that was built without one of these would reject every listener that logs denials. */
 export const DENIAL_LOG_EXTENSIONS = [CEL_FILTER, 'envoy.access_loggers.http_grpc', 'envoy.access_loggers.tcp_grpc']
 
-/** The most bytes in one message. Envoy sends about 7 kB for each upstream that it has called, and less for others. */
+/** The most bytes in one message. Envoy sends about 10 kB for each upstream that it has called, and less for others. */
 export const MAX_REPORT_BYTES = 4 * 1024 * 1024
 
 /** The cluster statistics that a report needs, and the names under which the server keeps them. */

@@ -180,3 +180,15 @@ test("Envoy's rounding down to whole milliseconds is undone", () => {
   const times = latencyPoints(3, [0, 0, 0.5, 1.05, 1, 12.5]).map(({ Ms }) => Ms.toFixed(1))
   assert.deepEqual(times, ['0.5', '1.5', '12.5'])
 })
+
+test('clusters whose names have the same hash stay apart', () => {
+  const names = [clusterOf('xxxaxxxz'), clusterOf('xxxbxxx[')]
+  const report = metricsReport(
+    Object.fromEntries(names.map((name, at) => [name, { upstream_rq_total: at + 1, upstream_cx_total: at + 3 }])),
+  )
+  const read = [...readMetricsReport(report)].map(([name, stats]) => [name, stats.attempts, stats.connections])
+  assert.deepEqual(read, [
+    [names[0], 1, 3],
+    [names[1], 2, 4],
+  ])
+})

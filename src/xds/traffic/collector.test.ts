@@ -1,0 +1,43 @@
+/**
+ * Tests how long the collector remembers the callee of a cluster.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '#base'
+import { ServiceResolver } from '#codec'
+import { service, withState } from '../../state/testing/test-state.ts'
+import { EnvoyCollector } from './collector.ts'
+import type { ReportingProxy } from './report-streams.ts'
+import { clusterOf, metricsReport } from './testing/report-fixture.ts'
+
+test('a callee that depends on a config entry follows it, although reports keep naming the cluster', () =>
+  withState(async (state) => {
+    const clock = new ManualClock()
+    let peers: string[] = []
+    const collector = new EnvoyCollector({
+      state,
+      clock,
+      sink: {
+        report: (_, samples) => {
+          peers = samples.map(({ Peer }) => Peer)
+        },
+        reportDenials: () => {},
+      },
+    })
+    const proxy = { node: 'n', service: service('ingress', { Kind: 'ingress-gateway' }) } as ReportingProxy
+    const stats = { upstream_cx_total: 1 }
+    const report = () => {
+      collector.receive(metricsReport({ [clusterOf('v1.api')]: stats, [clusterOf('db')]: stats }), proxy)
+      return peers
+    }
+    report()
+    assert.deepEqual(report(), ['v1.api', 'db'])
+    const resolver = ServiceResolver.fromJson(
+      { Kind: 'service-resolver', Name: 'api', Subsets: { v1: {} } },
+      'resolver',
+      { unknownKeys: 'refuse' },
+    )
+    await state.write((tx) => tx.putConfigEntry(resolver))
+    clock.advance(5_000)
+    assert.deepEqual(report(), ['api', 'db'])
+  }))
