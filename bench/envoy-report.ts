@@ -6,7 +6,8 @@ import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import { clusterOf, statistic, type Value } from '../src/xds/traffic/testing/report-fixture.ts'
 
-const TIMES = { count: 500, times: [1, 3, 6, 12, 25, 40, 95, 130, 240, 260] }
+/** The response times of one interval. */
+export const TIMES = { count: 500, times: [1, 3, 6, 12, 25, 40, 95, 130, 240, 260] }
 const BUSY: Readonly<Record<string, number>> = {
   ...{ upstream_rq_completed: 500, upstream_rq_total: 500, upstream_rq_5xx: 3, upstream_cx_active: 4 },
   ...{ upstream_cx_tx_bytes_total: 120_000, upstream_cx_rx_bytes_total: 900_000 },

@@ -5,20 +5,25 @@
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { freePorts } from '#local'
-import { REPORT_INTERVAL_MS } from '#traffic'
+import { MAX_WINDOW_MS, REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
 import { METRICS_PATH } from '#xds'
 import { framed, GrpcTestCall, grpcSession } from '../src/net/testing/grpc-fixture.ts'
-import { metricsReport } from '../src/xds/traffic/testing/report-fixture.ts'
+import { latencyPoints } from '../src/xds/traffic/latency.ts'
+import { metricsReport, QUANTILES } from '../src/xds/traffic/testing/report-fixture.ts'
 import { TestBed } from '../test/support/federation.ts'
-import { busyReport } from './envoy-report.ts'
+import { busyReport, TIMES } from './envoy-report.ts'
 import { cpuUsOf, memoryOf } from './process-use.ts'
 
 const UPSTREAMS = 10
 const BATCH = 50
 /** Reports are spread over the interval in this many groups. */
 const TICKS = 500
+/** By then, the idle server has collected the garbage of the registrations, which would hide its growth. */
+const SETTLE_MS = 32_000
 const NODE = 'apps'
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
+
+const upstreamsOf = (at: number, proxies: number) => numbers(UPSTREAMS).map((each) => `s${(at + each + 1) % proxies}`)
 
 const registration = (at: number) => {
   const proxy = { Kind: 'connect-proxy', ID: `p${at}`, Service: `s${at}-proxy`, Port: 21_000 }
@@ -26,11 +31,12 @@ const registration = (at: number) => {
 }
 
 /**
- * Returns the server's CPU use, in percent of a core, and the growth of its memory, in MB.
+ * Returns the server's CPU use, in percent of a core, the growth of its memory, in MB, and the share of the reports
+ * whose stream it ended.
  *
  * @param intervals - the number of measured report intervals, which follow as many to warm up
  */
-export async function serverCost(proxies: number, intervals = 8): Promise<{ percent: number; mb: number }> {
+export async function serverCost(proxies: number, intervals = 8) {
   const bed = new TestBed()
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
@@ -53,28 +59,65 @@ export async function serverCost(proxies: number, intervals = 8): Promise<{ perc
       await work()
       return (cpuUsOf(pid) - beforeUs) / 10 / (performance.now() - beforeMs)
     }
-    await setTimeout(REPORT_INTERVAL_MS)
-    const idle = await percentDuring(() => setTimeout(intervals * REPORT_INTERVAL_MS))
+    await setTimeout(SETTLE_MS)
+    const idle = await percentDuring(() => setTimeout(REPORT_INTERVAL_MS))
     const before = memoryOf(pid)
+    let ended = 0
     const envoys = sessions.map((session, at) => {
-      const call = new GrpcTestCall(session, METRICS_PATH, undefined)
-      call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
-      const upstreams = numbers(UPSTREAMS).map((each) => `s${(at + each + 1) % proxies}`)
-      return { call, report: framed(busyReport(upstreams)) }
+      const report = framed(busyReport(upstreamsOf(at, proxies)))
+      let call: GrpcTestCall | undefined
+      return () => {
+        // Like Envoy, it opens a stream for its first report, and again if the server has ended that one.
+        if (call === undefined || call.stream.closed) {
+          if (call !== undefined) ended++
+          call = new GrpcTestCall(session, METRICS_PATH, undefined)
+          call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
+        }
+        call.stream.write(report)
+      }
     })
     const report = async () => {
       const beginMs = performance.now()
       for (const tick of numbers(intervals * TICKS)) {
-        for (let at = tick % TICKS; at < proxies; at += TICKS) envoys[at]?.call.stream.write(envoys[at]?.report)
+        for (let at = tick % TICKS; at < proxies; at += TICKS) envoys[at]?.()
         await setTimeout(Math.max(0, beginMs + ((tick + 1) * REPORT_INTERVAL_MS) / TICKS - performance.now()))
       }
     }
     await report()
+    ended = 0
+    const beginMs = performance.now()
     const busy = await percentDuring(report)
-    if (envoys.some(({ call }) => call.stream.closed)) throw new Error('the server ended a report stream')
-    return { percent: busy - idle, mb: (memoryOf(pid) - before) / 1e6 }
+    // A load generator that falls behind sends fewer reports per second.
+    const slowdown = (performance.now() - beginMs) / (intervals * REPORT_INTERVAL_MS)
+    return {
+      percent: (busy - idle) * slowdown,
+      mb: (memoryOf(pid) - before) / 1e6,
+      lostPercent: (100 * ended) / (proxies * intervals),
+    }
   } finally {
     for (const session of sessions) session.destroy()
     await bed.stop()
   }
+}
+
+/**
+ * Returns the size of a full hour of history for each proxy, in bytes. It uses a simulated clock, and latencies that
+ * vary by 30 % from report to report, so that older slots fill more buckets.
+ */
+export function hourOfHistory(proxies = 50): number {
+  let nowMs = 0
+  const store = new TrafficStore({ datacenter: 'dc1', wallMs: () => nowMs })
+  const counts = { Requests: TIMES.count, Errors: 3, OpenConnections: 4, BytesSent: 120_000, BytesReceived: 900_000 }
+  const rest = { PeerDatacenter: '', IsInbound: false, Denied: 0, Connections: 1, FailedConnections: 0 }
+  for (; nowMs < MAX_WINDOW_MS * 1.1; nowMs += REPORT_INTERVAL_MS) {
+    for (const at of numbers(proxies)) {
+      const samples = upstreamsOf(at, proxies).map((Peer) => {
+        const factor = 0.7 + 0.6 * Math.random()
+        const quantiles = QUANTILES.flatMap((quantile, each) => [quantile, TIMES.times[each]! * factor])
+        return { ...counts, ...rest, Peer, Latency: latencyPoints(TIMES.count, quantiles) }
+      })
+      store.report({ service: `s${at}`, proxy: `p${at}` }, samples)
+    }
+  }
+  return store.usage.bytes / proxies
 }

@@ -20,7 +20,7 @@ import { median } from './child.ts'
 import { load, open } from './http-load.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { application } from './static-envoys.ts'
-import { serverCost } from './traffic-scale.ts'
+import { hourOfHistory, serverCost } from './traffic-scale.ts'
 
 const LOOPBACK = '127.0.0.1'
 const CONNECTIONS = 16
@@ -212,5 +212,13 @@ export async function run(): Promise<readonly BenchResult[]> {
       ratioAtMost: 11,
     }),
     benchResult(`${question('10,000', 'memory')}, against 1,000`, 'MB', large.mb, small.mb, { ratioAtMost: 11 }),
+    benchResult('1,000 proxies: size of a full hour of history', 'MB', (hourOfHistory() * 1_000) / 1e6, undefined),
+    benchResult(
+      'Reports that the server drops, with 1,000 or 10,000 proxies',
+      '%',
+      Math.max(small.lostPercent, large.lostPercent),
+      undefined,
+      { valueAtMost: 1 },
+    ),
   ]
 }
