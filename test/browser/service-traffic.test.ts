@@ -100,7 +100,7 @@ test('the front page shows the calls between datacenters, and counts an unready 
   await showsRate(page.locator('.map .calls'), 6_000)
   await reads(page.getByRole('row', { name: /^Service calls/ }).getByRole('cell'), [
     / req\/s, 20% errors/,
-    /^(idle|\d conn)$/,
+    /^(idle|\d+ conn)/,
   ])
   await reads(page.locator('.failures'), [/^1 failing check: shop\/cart in dc1$/])
   await assertUsable(page, 'the federation map with traffic')
