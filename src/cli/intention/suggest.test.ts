@@ -52,7 +52,9 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(stderr, /afterwards, delete the intention from \* to \*\.\n/)
 
   // With -context, the command reads this from a server pod. The entries have hashes of 64 bits.
-  const dumped = SuggestInputs.fromJson(parseGoJson((await succeed('intention suggest -dump-inputs')).stdout), '', {})
+  const dumped = SuggestInputs.fromJson(parseGoJson((await succeed('intention suggest -dump-inputs')).stdout), '', {
+    unknownKeys: 'refuse',
+  })
   assert.deepEqual(dumped.Intentions.map(({ Name }) => Name).sort(), ['*', 'shop_api'])
 
   const rules = 'service "shop_api" { policy = "read" } mesh = "read"'
