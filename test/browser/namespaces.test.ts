@@ -14,7 +14,7 @@ before(async () => {
   federation = await LocalFederation.start()
   const register = (Service: object) =>
     federation.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'worker', Address: '127.0.0.1', Service } })
-  for (const Service of ['prod_api', 'prod_shop', 'test_api'])
+  for (const Service of ['42_api', 'prod_api', 'prod_shop', 'test_api'])
     await register({ Service, Port: 8080, Meta: { 'k8s-namespace': Service.split('_')[0] } })
   await register({ Service: 'my_db', Port: 5432 })
   const Upstreams = [{ DestinationName: 'test_api', LocalBindPort: 5_000 }]
@@ -30,10 +30,12 @@ const lists = (page: Page, names: readonly string[]) =>
 
 test('the service list shows and filters by namespace, and does not split the name of a service on a machine', async () => {
   const page = await federation.open('/ui/dc1/services?sort=name&search=_')
-  await lists(page, ['my_db', 'prod/api', 'prod/shop', 'test/api'])
+  await lists(page, ['42/api', 'my_db', 'prod/api', 'prod/shop', 'test/api'])
   await assertUsable(page, 'the service list with namespaces')
   const filter = page.getByLabel('Namespace')
-  assert.deepEqual(await filter.locator('option').allTextContents(), ['any', 'default', 'prod', 'test'])
+  assert.deepEqual(await filter.locator('option').allTextContents(), ['any', '42', 'default', 'prod', 'test'])
+  await filter.selectOption('42')
+  await lists(page, ['42/api'])
   await filter.selectOption('default')
   await lists(page, ['my_db'])
   await filter.selectOption('test')

@@ -13,9 +13,9 @@ import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 import {
   ANY_NAMESPACE,
+  DEFAULT_NAMESPACE,
   type NamespaceLookup,
   namespaceChoice,
-  namespaceOption,
   serviceLabel,
   useNamespaces,
   wildcardNamespace,
@@ -81,7 +81,7 @@ interface ListProps extends Omit<IntentionRowProps, 'intention'> {
 function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
   const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedValue(namespaces)
   const isInNamespace = (name: string) =>
-    name !== '*' && namespaceOption(wildcardNamespace(name) ?? namespaceOf(name)) === namespace
+    name !== '*' && (wildcardNamespace(name) ?? namespaceOf(name) ?? DEFAULT_NAMESPACE) === namespace
   const labelsOf = (each: Intention) => endsOf(each).map((name) => serviceLabel(name, namespaceOf(name)))
   const [text, action] = [searchText(), selectedValue(CALLS)]
   const shown = useMemo(

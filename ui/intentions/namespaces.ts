@@ -73,12 +73,6 @@ export const ANY_NAMESPACE = '*'
 export function namespaceChoice(namespaces: readonly (string | undefined)[]): ListFilter | undefined {
   const names = [...new Set(namespaces.map((name) => name ?? DEFAULT_NAMESPACE))].sort()
   if (names.every((name) => name === DEFAULT_NAMESPACE)) return undefined
-  // The prefix keeps a numeric name from becoming the first key, which is the default option.
-  const options = Object.fromEntries(names.map((name) => [namespaceOption(name), name]))
+  const options = Object.fromEntries(names.map((name) => [name, name]))
   return { name: 'namespace', label: 'Namespace', options: { [ANY_NAMESPACE]: 'any', ...options } }
-}
-
-/** Returns the value of the namespace filter that selects a namespace. */
-export function namespaceOption(namespace = DEFAULT_NAMESPACE): string {
-  return /^\d+$/.test(namespace) ? `_${namespace}` : namespace
 }

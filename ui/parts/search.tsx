@@ -11,15 +11,20 @@ export interface ListFilter {
   /** The name of the URL query parameter that holds the filter's value. */
   readonly name: string
   readonly label: string
-  /** The options' labels, by value. The first option is the default. */
+  /** The options' labels, by value. The default is `*`, or else the first option. */
   readonly options: Readonly<Record<string, string>>
 }
 
+/** Returns the options' values, the default first. An object alone would list numeric names before `*`. */
+function valuesOf({ options }: ListFilter): string[] {
+  return Object.keys(options).sort((one, other) => Number(other === '*') - Number(one === '*'))
+}
+
 /** A filter's current value from the URL. */
-export function selectedValue({ name, options }: ListFilter): string {
-  const [first = ''] = Object.keys(options)
-  const value = currentRoute.value.query.get(name) ?? first
-  return Object.hasOwn(options, value) ? value : first
+export function selectedValue(filter: ListFilter): string {
+  const [first = ''] = valuesOf(filter)
+  const value = currentRoute.value.query.get(filter.name) ?? first
+  return Object.hasOwn(filter.options, value) ? value : first
 }
 
 /** The current search text, in lower case. */
@@ -53,12 +58,12 @@ export function FilterSelect({ filter }: { readonly filter: ListFilter }) {
       <select
         value={selectedValue(filter)}
         onChange={({ currentTarget: { value } }) => {
-          setParameter(filter.name, value === Object.keys(filter.options)[0] ? '' : value)
+          setParameter(filter.name, value === valuesOf(filter)[0] ? '' : value)
         }}
       >
-        {Object.entries(filter.options).map(([value, text]) => (
+        {valuesOf(filter).map((value) => (
           <option key={value} value={value}>
-            {text}
+            {filter.options[value]}
           </option>
         ))}
       </select>

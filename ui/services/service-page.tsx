@@ -2,7 +2,7 @@
  * The service page, with tabs for instances, topology, traffic, routing, intentions and tags.
  */
 
-import { localName, namespaceOption } from '../intentions/namespaces.ts'
+import { localName } from '../intentions/namespaces.ts'
 import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
@@ -95,7 +95,7 @@ function Summary({ datacenter, summary }: { readonly datacenter: string; readonl
         words={failing > 0 ? `${pluralize(failing, 'check')} not passing` : HEALTH_LABELS[health]}
       />
       {Namespace !== undefined && (
-        <a href={withQuery(pathTo(datacenter, 'services'), { namespace: namespaceOption(Namespace) })}>
+        <a href={withQuery(pathTo(datacenter, 'services'), { namespace: Namespace })}>
           <bdi>{localName(Name, Namespace)}</bdi> in namespace <bdi>{Namespace}</bdi>
         </a>
       )}

@@ -3,7 +3,7 @@
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { ANY_NAMESPACE, namespaceChoice, namespaceOption, serviceLabel } from '../intentions/namespaces.ts'
+import { ANY_NAMESPACE, DEFAULT_NAMESPACE, namespaceChoice, serviceLabel } from '../intentions/namespaces.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
@@ -125,7 +125,7 @@ function List({ services, showsDatacenter, source: sources, namespaces }: ListPr
         .filter((service) => health === 'any' || healthOf(service) === health)
         .filter(({ Kind }) => kind === 'any' || (Kind || 'service') === kind)
         .filter(({ ExternalSources: from }) => source === 'any' || (from.length ? from : [NO_SOURCE]).includes(source))
-        .filter(({ Namespace }) => namespace === ANY_NAMESPACE || namespaceOption(Namespace) === namespace)
+        .filter(({ Namespace }) => namespace === ANY_NAMESPACE || (Namespace ?? DEFAULT_NAMESPACE) === namespace)
         .filter(({ Name, Namespace, Tags }) =>
           [Name, serviceLabel(Name, Namespace), ...Tags].some((each) => each.toLowerCase().includes(text)),
         )

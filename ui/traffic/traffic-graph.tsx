@@ -3,7 +3,7 @@
  */
 import { Fragment } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { localName, namespaceOption } from '../intentions/namespaces.ts'
+import { localName } from '../intentions/namespaces.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import {
@@ -163,7 +163,7 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
     const count = new Set(troubled.map(({ to }) => to.key)).size
     const sum = sumOfFigures(received.map(({ figures }) => figures))
     return (
-      <a {...common} class="node group" href={trafficUrl({ namespace: namespaceOption(label), datacenter })}>
+      <a {...common} class="node group" href={trafficUrl({ namespace: label, datacenter })}>
         <bdi class="name">{label}</bdi>
         {where}
         <small>{pluralize(services.size, 'service')}</small>

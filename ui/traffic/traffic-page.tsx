@@ -70,7 +70,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
 /** Reads the filters from the URL. A selected namespace or datacenter remains an option while it has no traffic. */
 function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
   const parameter = (name: string) => currentRoute.value.query.get(name) ?? ''
-  const namespace = parameter('namespace').replace(/^_/, '').replace(ANY_NAMESPACE, '')
+  const namespace = parameter('namespace').replace(ANY_NAMESPACE, '')
   const datacenter = parameter('datacenter')
   const filter: CallFilter = {
     text: searchText(),
