@@ -1,6 +1,6 @@
 /**
  * What traffic reports cost a server. Each simulated Envoy is a service of its own with ten busy upstreams, and sends a
- * report of about 110 kB every five seconds. Its connection exists before the measurement, as that of its xDS stream would.
+ * report of about 110 kB every five seconds. Like Envoy, it opens a plaintext connection only for its reports.
  */
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
@@ -49,10 +49,6 @@ export async function serverCost(proxies: number, intervals = 8) {
     for (let first = 0; first < proxies; first += BATCH) {
       const body = numbers(BATCH).map((at) => registration(first + at))
       await datacenter.client.expect('PUT', '/v1/txn', { body })
-      const fresh = body.map(() => grpcSession(connect({ port: grpc, host: '127.0.0.1', noDelay: true })))
-      sessions.push(...fresh)
-      // The server closes a connection that makes no call.
-      await Promise.all(fresh.map((session) => new GrpcTestCall(session, '/none/None', framed(Buffer.alloc(0))).end()))
     }
     const percentDuring = async (work: () => Promise<unknown>) => {
       const [beforeUs, beforeMs] = [cpuUsOf(pid), performance.now()]
@@ -63,13 +59,16 @@ export async function serverCost(proxies: number, intervals = 8) {
     const idle = await percentDuring(() => setTimeout(REPORT_INTERVAL_MS))
     const before = memoryOf(pid)
     let ended = 0
-    const envoys = sessions.map((session, at) => {
+    const envoys = numbers(proxies).map((at) => {
       const report = framed(busyReport(upstreamsOf(at, proxies)))
       let call: GrpcTestCall | undefined
       return () => {
         // Like Envoy, it opens a stream for its first report, and again if the server has ended that one.
         if (call === undefined || call.stream.closed) {
           if (call !== undefined) ended++
+          sessions[at]?.destroy()
+          const session = grpcSession(connect({ port: grpc, host: '127.0.0.1', noDelay: true }))
+          sessions[at] = session
           call = new GrpcTestCall(session, METRICS_PATH, undefined)
           call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
         }
@@ -95,7 +94,7 @@ export async function serverCost(proxies: number, intervals = 8) {
       lostPercent: (100 * ended) / (proxies * intervals),
     }
   } finally {
-    for (const session of sessions) session.destroy()
+    for (const session of Object.values(sessions)) session.destroy()
     await bed.stop()
   }
 }
