@@ -8,8 +8,7 @@ import { freePorts } from '#local'
 import { MAX_WINDOW_MS, REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
 import { METRICS_PATH } from '#xds'
 import { framed, GrpcTestCall, grpcSession } from '../src/net/testing/grpc-fixture.ts'
-import { latencyPoints } from '../src/xds/traffic/latency.ts'
-import { metricsReport, QUANTILES } from '../src/xds/traffic/testing/report-fixture.ts'
+import { metricsReport, pointsOf } from '../src/xds/traffic/testing/report-fixture.ts'
 import { TestBed } from '../test/support/federation.ts'
 import { busyReport, TIMES } from './envoy-report.ts'
 import { cpuUsOf, memoryOf } from './process-use.ts'
@@ -112,8 +111,8 @@ export function hourOfHistory(proxies = 50): number {
     for (const at of numbers(proxies)) {
       const samples = upstreamsOf(at, proxies).map((Peer) => {
         const factor = 0.7 + 0.6 * Math.random()
-        const quantiles = QUANTILES.flatMap((quantile, each) => [quantile, TIMES.times[each]! * factor])
-        return { ...counts, ...rest, Peer, Latency: latencyPoints(TIMES.count, quantiles) }
+        const times = TIMES.times.map((ms) => ms * factor)
+        return { ...counts, ...rest, Peer, Latency: pointsOf(TIMES.count, times) }
       })
       store.report({ service: `s${at}`, proxy: `p${at}` }, samples)
     }

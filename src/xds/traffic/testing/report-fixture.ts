@@ -2,6 +2,8 @@
  * Encodes messages of Envoy's metrics service, as Envoy does.
  */
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import type { LatencyPoint } from '#codec'
+import { latencyPoints } from '../latency.ts'
 
 export const TRUST_DOMAIN = '11111111-2222-3333-4444-555555555555.consul'
 
@@ -14,6 +16,13 @@ export const QUANTILES = [0, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 1]
 
 /** A counter or gauge, or a summary with a time for each of QUANTILES. */
 export type Value = number | { readonly count: number; readonly times: readonly number[] }
+
+/** Returns the latency points that the server makes of a summary. */
+export const pointsOf = (count: number, times: readonly number[]): LatencyPoint[] =>
+  latencyPoints(
+    count,
+    times.flatMap((ms, index) => [QUANTILES[index] ?? 1, ms]),
+  )
 
 /** Encodes a length-delimited field. */
 export const field = (number: number, ...parts: readonly Uint8Array[]): Uint8Array =>
