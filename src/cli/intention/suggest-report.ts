@@ -84,6 +84,17 @@ function section(title: string, titles: readonly string[], rows: readonly (reado
   return rows.length === 0 ? [] : [[title, ...lines.map((line) => `  ${line}`)].join('\n')]
 }
 
+/** Envoy cannot close only the connections of the callers that a TCP service loses (xds/revocation/tcp-close.ts). */
+function closingNote(summaries: readonly TrafficSummary[]): string[] {
+  const names = summaries
+    .flatMap(({ Edges }) => Edges ?? [])
+    .filter(({ Figures }) => Figures.Requests === 0 && Figures.Connections + Figures.OpenConnections > 0)
+    .map(({ Destination }) => [displayName(Destination)])
+  const title =
+    'The switch makes Envoy close the open connections of these TCP services. Allowed callers can reconnect at once:'
+  return section(title, ['Destination'], names.sort())
+}
+
 export function reportText(
   suggestion: IntentionSuggestion,
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
@@ -127,7 +138,9 @@ export function reportText(
       ends,
       unused.map((each) => [callerText(each.SourceName, each.SourceDatacenter), displayName(each.DestinationName)]),
     ),
-    ...(steps.length === 0 ? [] : [`To deny all other calls afterwards, ${steps.join(', and ')}.`]),
+    ...(steps.length === 0
+      ? []
+      : [...closingNote(summaries), `To deny all other calls afterwards, ${steps.join(', and ')}.`]),
     ...(warnings.length === 0
       ? []
       : [[...warnings, 'switching to default-deny now can break calls'].map((text) => `WARNING: ${text}`).join('\n')]),

@@ -49,6 +49,7 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(stderr, /^Observed 20\d\d-\S+ to /)
   assert.match(stderr, /get no intention:\n.*\n +bad in dc1 +shop\/api\n/)
   assert.match(stderr, /no observed call used:\n.*\n +old +shop\/api\n/)
+  assert.match(stderr, /close the open connections of these TCP services.*\n.*\n +db\n\n/)
   assert.match(stderr, /afterwards, delete the intention from \* to \*\.\n/)
 
   // With -context, the command reads this from a server pod. The entries have hashes of 64 bits.
