@@ -15,6 +15,7 @@ export const LONG_TESTS = [
     'mistakes',
     'neighbours',
     'protocols',
+    'traffic',
     'trust-guide',
     'variations',
   ].map((name) => `test/kube/${name}.test.ts`),

@@ -84,7 +84,7 @@ const SUITES = {
   },
   kube: {
     about: 'datacenters in real Kubernetes clusters, installed by following the user guide, and logins',
-    programs: {},
+    programs: { chromium: 'chromium' },
     clusters: true,
     root: true,
   },

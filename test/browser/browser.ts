@@ -25,24 +25,26 @@ export const CHROMIUM = { executablePath: '/usr/bin/chromium', args: process.get
 
 export class TestBrowser {
   readonly #browser: Browser
-  /** "host:port" of the server that serves the UI. */
-  readonly #server: string
+  /** The origin of the server that serves the UI. */
+  readonly #origin: string
   /** Uncaught page errors and Content-Security-Policy violations. Tests expect none. */
   readonly errors: string[] = []
 
-  private constructor(browser: Browser, server: string) {
+  private constructor(browser: Browser, origin: string) {
     this.#browser = browser
-    this.#server = server
+    this.#origin = origin
   }
 
-  static async start(server: string): Promise<TestBrowser> {
-    return new TestBrowser(await chromium.launch(CHROMIUM), server)
+  /** @param server - "host:port". With `https`, the browser accepts any certificate. */
+  static async start(server: string, scheme: 'http' | 'https' = 'http'): Promise<TestBrowser> {
+    return new TestBrowser(await chromium.launch(CHROMIUM), `${scheme}://${server}`)
   }
 
   /** Opens a page in a new browser context, logged in if a token is given. */
   async open(path: string, { token = '', isDark = false, isSmall = false }: OpenOptions = {}): Promise<Page> {
     const options: BrowserContextOptions = {
-      baseURL: `http://${this.#server}`,
+      baseURL: this.#origin,
+      ignoreHTTPSErrors: true,
       colorScheme: isDark ? 'dark' : 'light',
       viewport: isSmall ? SMALL : LARGE,
     }

@@ -2,7 +2,7 @@
  * Deploys the applications in `unchanged/`, whose manifests know nothing of the mesh, and makes calls from their pods.
  */
 import { hash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { type Clusters, IMAGE } from './clusters.ts'
 
@@ -10,7 +10,7 @@ const FOLDER = fileURLToPath(new URL('./unchanged/', import.meta.url))
 const read = (name: string): string => readFileSync(FOLDER + name, 'utf8')
 /** Tagged by content, so that the image is built once per machine. */
 const DATABASE_IMAGE = `hanse-test-databases:${hash('sha256', read('Dockerfile')).slice(0, 12)}`
-const PROGRAMS = ['call.ts', 'calls.ts', 'grpc-server.ts', 'load.ts', 'server.ts']
+const PROGRAMS = readdirSync(FOLDER).filter((name) => name.endsWith('.ts'))
 
 /** Builds the image with Redis, PostgreSQL and etcd, and loads it into the harness's clusters. */
 export function loadDatabaseImage(clusters: Clusters): void {

@@ -6,6 +6,8 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
+import { KnownTraffic } from './known-traffic.ts'
+import { checkTrafficPages } from './known-traffic-pages.ts'
 import { apply, loadDatabaseImage, Namespace, resultsDuring } from './unchanged-applications.ts'
 
 const FAILED = /^failed/
@@ -196,4 +198,23 @@ test('rolling restarts of all workloads fail no call', async () => {
   await teamA.expectCalls(API, { 'redis://redis-0.redis-headless:6379/SET/owner/restarted': '+OK' })
   await prints(remote, 'redis-replica-0', 'redis-cli GET owner', /^restarted$/m)
   await prints(shop, 'etcd-2', 'etcdctl --endpoints etcd:2379 get key', /^value$/m)
+})
+
+// Runs here to reuse this file's federation.
+test('a known load appears in the CLI and the UI, and its suggested intentions replace allow-all', async (t) => {
+  const everything = { name: '*', namespace: '*' }
+  const spec = { destination: everything, sources: [{ ...everything, action: 'allow' }] }
+  const type = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceIntentions' }
+  clusters.write('allow-all.json', { ...type, metadata: { name: 'allow-all', namespace: 'consul' }, spec })
+  clusters.sh('kubectl --context dc1 apply --filename allow-all.json')
+  const traffic = new KnownTraffic(clusters, { isQualified: true })
+  await t.test('both clusters show its figures', (each) => traffic.checkFigures(each))
+  await t.test('a call to a ClusterIP that an intention denies appears as denied', () => traffic.checkDenial())
+  await t.test('the web UI shows it', () => checkTrafficPages(traffic))
+  await t.test('the switch to default-deny fails none of its calls', () =>
+    traffic.checkDefaultDeny(
+      /delete the intention from \* to \*\.$/,
+      'sleep 5; kubectl --context dc1 delete --filename allow-all.json',
+    ),
+  )
 })
