@@ -63,7 +63,14 @@ before(async () => {
   ]
   await report('mobile', [{ Peer: 'shop_web', Requests: 600, Errors: 15, Latency }])
   await report('shop_web', [
-    { Peer: 'orders', Connections: 3, OpenConnections: 3, BytesSent: 90_000, BytesReceived: 600_000 },
+    {
+      Peer: 'orders',
+      Connections: 3,
+      FailedConnections: 1,
+      OpenConnections: 3,
+      BytesSent: 90_000,
+      BytesReceived: 600_000,
+    },
     { Peer: 'bank_payments', PeerDatacenter: 'dc2', Requests: 6_000, Errors: 1_200, Latency },
     { Peer: 'shop_cart', Denied: 4 },
   ])
@@ -113,7 +120,7 @@ test('the topology of a pod without upstreams shows its observed calls in all da
   await reads(side('Calls'), [
     /shop\/cart4 denieddenied$/,
     /bank\/paymentsdc2[\d.]+k? req\/s, 20% errorsallowed$/,
-    /orders3 connallowed$/,
+    /orders4 conn, 25% errorsallowed$/,
   ])
   await showsRate(side('Called by').locator('.figures'), 600)
   await showsRate(side('Calls').filter({ hasText: 'payments' }).locator('.figures'), 6_000)

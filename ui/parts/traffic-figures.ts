@@ -53,8 +53,7 @@ export function latencyText(ms: number | null): string {
 /** The share of requests, or else of TCP connection attempts, that failed; null without either. Denials do not count. */
 export function errorShare({ Requests, Errors, Connections, FailedConnections }: TrafficFigures): number | null {
   if (Requests > 0) return Math.min(1, Errors / Requests)
-  // `Connections` counts attempts with Envoy, so the failed ones must not be added to it.
-  const attempts = Math.max(Connections, FailedConnections)
+  const attempts = Connections + FailedConnections
   return attempts === 0 ? null : FailedConnections / attempts
 }
 
@@ -68,7 +67,7 @@ export function trafficHealth(figures: TrafficFigures): Health {
 /** The amount of traffic: "12 req/s", or "3 conn" for TCP. Empty if there were only denied connections. */
 export function volumeText(figures: TrafficFigures): string {
   if (figures.Requests > 0) return requestRateText(figures.RequestsPerSecond)
-  const connections = Math.max(figures.Connections, figures.OpenConnections, figures.FailedConnections)
+  const connections = Math.max(figures.Connections + figures.FailedConnections, figures.OpenConnections)
   return connections === 0 ? '' : `${amountText(connections)} conn`
 }
 
