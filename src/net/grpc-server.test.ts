@@ -218,3 +218,17 @@ test('forEachMessage() frees a message that it has assembled, and leaves the fol
   assert.deepEqual(copies, sent)
   assert.equal(last?.length, 0)
 })
+
+test("only a connection's first call widens the window, and the connection then allows fewer calls", async () => {
+  async function* widening(call: GrpcCall) {
+    if (call.path === '/a.B/Wide') call.widenWindow?.()
+    yield call.message
+  }
+  const settingsAfter = async (...paths: readonly string[]) => {
+    const { call, session } = await serving(widening, { limits: { calls: 80 } })
+    for (const path of paths) await call(framed(Buffer.from('x')), path).next()
+    return [session.remoteSettings.initialWindowSize, session.remoteSettings.maxConcurrentStreams]
+  }
+  assert.deepEqual(await settingsAfter('/a.B/Wide', '/a.B/C'), [512 * 1024, 10])
+  assert.deepEqual(await settingsAfter('/a.B/C', '/a.B/Wide', '/a.B/C'), [65_535, 80])
+})

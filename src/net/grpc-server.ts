@@ -41,6 +41,11 @@ export interface GrpcCall {
    * the request stream ends.
    */
   onMessageLength?(check: (bytes: number) => void): void
+  /**
+   * Lets the client send large messages without waiting for window updates, if this is the connection's first call. The
+   * connection then allows fewer concurrent calls, so that the client cannot make the server buffer more.
+   */
+  widenWindow?(): void
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
   metadata(name: string): string
   /** Aborted when the client cancels or disconnects. */
@@ -85,6 +90,8 @@ export const GRPC_LIMITS: GrpcLimits = {
 const SESSION_MEMORY_MB = 64
 /** Maximum size of a call's metadata, which stays in memory for the whole call. */
 const MAX_HEADER_BYTES = 16 * 1024
+/** HTTP/2 flow-control windows: the protocol's default, and that of a connection with large messages. */
+const WINDOW_BYTES = { initial: 65_535, wide: 512 * 1024 }
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
 /** The client's address, and the server's logging, metrics and limits. */
@@ -156,6 +163,14 @@ class GrpcConnection {
     stream.once('close', stop)
   }
 
+  #widenWindow(): void {
+    if (this.#session.destroyed) return
+    const { initial, wide } = WINDOW_BYTES
+    const maxConcurrentStreams = Math.ceil((this.#limits.calls * initial) / wide)
+    this.#session.settings({ initialWindowSize: wide, maxConcurrentStreams })
+    this.#session.setLocalWindowSize(wide)
+  }
+
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     const path = headers[constants.HTTP2_HEADER_PATH]?.toString() ?? ''
     const controller = new AbortController()
@@ -184,6 +199,9 @@ class GrpcConnection {
           forEachMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
         onMessageLength: (given) => {
           check = given
+        },
+        widenWindow: () => {
+          if (stream.id === 1) this.#widenWindow()
         },
         metadata: (name) => headers[name]?.toString() ?? '',
         signal: controller.signal,

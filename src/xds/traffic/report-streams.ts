@@ -87,6 +87,8 @@ export class ReportStreams {
     const onAbort = () => ended.reject(call.signal.reason)
     call.signal.throwIfAborted()
     call.signal.addEventListener('abort', onAbort, { once: true })
+    // A report that waits for a window update stays in the budget meanwhile, which a busy server would exhaust.
+    call.widenWindow?.()
     call.onMessageLength?.((bytes) => {
       if (bytes > MAX_REPORT_BYTES) throw exhausted(`a report is above the limit of ${MAX_REPORT_BYTES} bytes`)
       account.hold(bytes)
