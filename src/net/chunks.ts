@@ -18,6 +18,11 @@ export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
 }
 
 const EMPTY = Buffer.alloc(0)
+/**
+ * How many times the bytes that have arrived may be allocated for an expected length. The peer claims that length, and
+ * V8 runs a full collection for about every 64 MB of buffers, even if they are never written.
+ */
+const MAX_ADVANCE = 16
 
 /** A growing buffer. Data that arrives in a single chunk is not copied. */
 export class CollectedBytes {
@@ -36,7 +41,7 @@ export class CollectedBytes {
     return this.#isOwn
   }
 
-  /** @param expected - the length that the bytes will reach, if known; the buffer then grows only once */
+  /** @param expected - the length that the bytes will reach, if known; the buffer then grows less often */
   add(chunk: Buffer, expected = 0): void {
     if (this.#isClosed) return
     const length = this.#length + chunk.length
@@ -44,7 +49,7 @@ export class CollectedBytes {
       this.#buffer = chunk
       this.#isOwn = false
     } else {
-      if (length > this.#buffer.length) this.#grow(Math.max(length, expected))
+      if (length > this.#buffer.length) this.#grow(Math.max(length, Math.min(expected, MAX_ADVANCE * length)))
       chunk.copy(this.#buffer, this.#length)
     }
     this.#length = length
