@@ -279,8 +279,11 @@ function proxyRequest(
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
     else sendLocalReply(response, context.failure)
   })
-  if (hasBody(request)) request.pipe(forwarded)
-  else {
+  if (hasBody(request)) {
+    request.pipe(forwarded)
+    // After an early response, the rest of the body is discarded. Unread, it would block the client's connection.
+    response.once('close', () => request.unpipe(forwarded).resume())
+  } else {
     request.resume()
     forwarded.end()
   }

@@ -19,6 +19,8 @@ interface Change {
   readonly limits?: Partial<SidecarConfig['Upstreams'][0]['Limits']>
   /** The local request timeout of the destination sidecars. */
   readonly answerTimeoutMs?: number
+  /** The clock of the caller's sidecar. */
+  readonly clock?: ManualClock
 }
 
 /**
@@ -26,7 +28,7 @@ interface Change {
  * @returns the upstream's local port
  */
 async function caller(apps: { api: number; other: number }, change: Change = {}): Promise<number> {
-  const { protocol = 'http', routes = [], limits = {}, answerTimeoutMs = 0 } = change
+  const { protocol = 'http', routes = [], limits = {}, answerTimeoutMs = 0, clock } = change
   const [webPort, port] = [await freePort(), await freePort()]
   const told = sidecarConfigOf({ service: 'web', port: webPort, upstream: { port, to: 1, identity: spiffe('api') } })
   const clusters = []
@@ -48,7 +50,7 @@ async function caller(apps: { api: number; other: number }, change: Change = {})
     ...{ ...upstream, Protocol: protocol, Chain, ClusterOfNode: { api: 'api', other: 'other' } },
     Limits: { ...upstream.Limits, ...limits },
   }))
-  await sidecar().proxy.apply({ ...told, Upstreams, Clusters: clusters })
+  await sidecar(clock ? { clock } : {}).proxy.apply({ ...told, Upstreams, Clusters: clusters })
   return port
 }
 
@@ -139,6 +141,26 @@ test('a request with a negative timeout outlasts one that times out', async () =
   assert.equal((await ask(port, '/')).status, 504)
   respond()
   assert.equal((await unlimited).text, 'done')
+})
+
+test('an upload that is answered early can finish, and its timeout does not close the connection', async (context) => {
+  const clock = new ManualClock()
+  const early = await app(({ url }, response) => void response.end(`to ${url}`))
+  const routes = [otherFor('/', { RequestTimeout: '1s' })]
+  const socket = connect({ host: LOOPBACK, port: await caller({ api: early, other: early }, { routes, clock }) })
+  context.after(() => socket.destroy())
+  let received = ''
+  socket.on('error', () => {}).on('data', (part) => (received += part))
+  const answered = (path: string) => eventually(`the response to ${path}`, () => received.endsWith(`to ${path}`))
+  const rest = 'x'.repeat(1 << 20)
+  socket.write(`POST /upload HTTP/1.1\r\nHost: api\r\nContent-Length: ${1 + rest.length}\r\n\r\nx`)
+  await answered('/upload')
+  socket.write(rest)
+  for (const path of ['/second', '/third']) {
+    socket.write(`GET ${path} HTTP/1.1\r\nHost: api\r\n\r\n`)
+    await answered(path)
+    clock.advance(2_000)
+  }
 })
 
 test('upstream limits are enforced, and an unreachable service yields 503', async () => {
