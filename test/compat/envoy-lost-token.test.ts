@@ -3,7 +3,7 @@
  * and exits cleanly.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
 import { HttpClient, listOf } from '#client'
@@ -54,13 +54,19 @@ async function runningPod(
 
   const folder = join(bed.root, 'pod')
   mkdirSync(folder)
-  const file = join(folder, 'token')
+  // As in a projected volume, the token is a link that never changes, and a rotation replaces the link `..data`.
+  const volume = join(bed.root, 'login')
+  mkdirSync(volume)
+  const file = join(volume, 'token')
+  symlinkSync('..data/token', file)
   let bearer = ''
   const rotate = () => {
     kubernetes.revoke(bearer)
     bearer = kubernetes.issue(POD)
-    writeFileSync(`${file}.new`, bearer + tokenEnd)
-    renameSync(`${file}.new`, file)
+    const data = mkdtempSync(join(volume, '..version'))
+    writeFileSync(join(data, 'token'), bearer + tokenEnd)
+    symlinkSync(data, join(volume, '..data_tmp'))
+    renameSync(join(volume, '..data_tmp'), join(volume, '..data'))
   }
   rotate()
   const init = await bed.programs.hanse([
@@ -84,6 +90,7 @@ async function runningPod(
   return {
     ...{ client, kubernetes, log, start, dump, createMethod, rotate },
     initOutput: init.output,
+    unmountToken: () => rmSync(volume, { recursive: true }),
     quit: () => admin.expect('POST', '/quitquitquit'),
     envoyLog: () => readFileSync(logFile, 'utf8'),
     deletePod: () => kubernetes.revoke(bearer),
@@ -140,6 +147,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     const pod = await runningPod(context, OLD_ENVOY, false)
     const first = pod.start()
     await pod.follows()
+    pod.rotate()
     await pod.client.expect('DELETE', `/v1/acl/auth-method/${POD_METHOD}`)
     await pod.createMethod()
     await pod.follows()
@@ -158,6 +166,21 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     await pod.quit()
     assert.deepEqual(await second.ended, CLEAN_EXIT)
   })
+
+  // An earlier webhook mounts the token only in the init container.
+  for (const [name, binary] of [
+    ['Envoy', ENVOY],
+    ['the oldest Envoy', OLD_ENVOY],
+  ] as const) {
+    test(`${name} starts without the token's volume`, async (context) => {
+      const pod = await runningPod(context, binary, true)
+      pod.unmountToken()
+      const envoy = pod.start()
+      await pod.follows()
+      await pod.reportsTraffic()
+      assert.deepEqual(await envoy.stop(), CLEAN_EXIT)
+    })
+  }
 
   for (const [cause, binary, options] of [
     ['the node has few inotify instances', ENVOY, { inotifyInstances: 128 }],
