@@ -28,6 +28,7 @@ export {
   regexProblem,
 } from './entries/field-checks.ts'
 export { formatStringProblem, withoutDisclosure } from './entries/format-string.ts'
+export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'

@@ -222,3 +222,33 @@ test('a TCP connection survives a server restart, unless its caller was denied i
   process.kill(envoy.program.pid, 'SIGCONT')
   await kept.closed
 })
+
+test('with graceful_default_deny, a TCP connection survives the switch to default-deny, but not its own denial', {
+  timeout: 60_000,
+}, async () => {
+  await write({ Kind: 'proxy-defaults', Name: 'global', Config: { graceful_default_deny: true } })
+  await intend('vault', { Name: 'web', Action: 'allow' })
+  const { sidecar, envoy } = await startService(bed, datacenter, { name: 'vault', program: database })
+  const [web, job] = [await identityOf(datacenter, 'web'), await identityOf(datacenter, 'job')]
+  const kept = dial(sidecar, web)
+  await kept.hears(GREETING)
+  const passedChecks = async () => {
+    const { body } = await envoy.admin.request('GET', '/stats?filter=local_app.health_check.success')
+    return Number(/: (\d+)/.exec(String(body))?.[1])
+  }
+
+  await intend('*', { Name: '*', Action: 'deny' })
+  await eventually('a caller without an intention is denied', async () => {
+    const { socket, heard, closed } = dial(sidecar, job)
+    await Promise.race([closed, once(socket, 'data').catch(() => undefined)])
+    assert.deepEqual(heard, [])
+  })
+  // A revocation would have begun within two checks.
+  const passed = await passedChecks()
+  await eventually('four more health checks pass', async () => assert.ok((await passedChecks()) >= passed + 4))
+  kept.socket.write('!')
+  await kept.hears(`${GREETING}!`)
+
+  await intend('vault', { Name: 'web', Action: 'deny' })
+  await kept.closed
+})

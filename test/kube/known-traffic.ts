@@ -16,6 +16,7 @@ import type { TestContext } from 'node:test'
 import type { TrafficEdge, TrafficFigures, TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import type { Clusters } from './clusters.ts'
+import { Installation } from './installation.ts'
 import type { Measured } from './unchanged/known-load.ts'
 import { Namespace } from './unchanged-applications.ts'
 
@@ -155,15 +156,11 @@ export class KnownTraffic {
     }
   }
 
-  /**
-   * Runs the load once, from both clusters at a time. Asserts that only the injected errors occur.
-   *
-   * @param reconnects - whether a TCP client whose connection is closed tries once more
-   */
-  run({ reconnects = false } = {}) {
+  /** Runs the load once, from both clusters at a time. Asserts that only the injected errors occur. */
+  run() {
     const commands = this.#loads.map(({ from, pod, calls }, index) => {
       const urls = Object.values(calls).map((url) => `'${url}'`)
-      return `${from.exec(pod, `env RECONNECTS=${reconnects} node /app/known-load.ts ${urls.join(' ')}`)} > measured-${index} &`
+      return `${from.exec(pod, `node /app/known-load.ts ${urls.join(' ')}`)} > measured-${index} &`
     })
     this.clusters.sh(`${commands.join('\n')}\nwait`)
     return this.#loads.flatMap(({ source, calls }, index) => {
@@ -226,6 +223,18 @@ export class KnownTraffic {
     )
   }
 
+  async #setGracefulDefaultDeny(): Promise<void> {
+    const type = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ProxyDefaults' }
+    const spec = { config: { graceful_default_deny: true } }
+    this.clusters.write('graceful.json', { ...type, metadata: { name: 'global', namespace: 'consul' }, spec })
+    this.clusters.sh('kubectl --context dc1 apply --filename graceful.json')
+    const primary = new Installation(this.clusters, 'dc1')
+    for (const name of ['dc1', 'dc2']) {
+      const read = primary.consulAsManager(`config read -kind proxy-defaults -name global -datacenter ${name}`)
+      await this.clusters.until(`${name} has the setting`, read, (text) => text.includes('graceful_default_deny'))
+    }
+  }
+
   /**
    * Follows docs/traffic/default-deny.md.
    *
@@ -242,9 +251,9 @@ export class KnownTraffic {
     )
     assert.match(report.trimEnd().split('\n').at(-1) ?? '', lastLine)
 
+    await this.#setGracefulDefaultDeny()
     this.clusters.sh(`rm -f switched; (${switchToDeny}; echo $? > switched) > switch.log 2>&1 &`)
-    // Envoy closes the open connections of a TCP service that loses callers.
-    do this.run({ reconnects: true })
+    do this.run()
     while (this.clusters.sh('cat switched 2> /dev/null || true') === '')
     assert.equal(this.clusters.sh('cat switched'), '0\n', this.clusters.sh('cat switch.log'))
     await this.market.expectCalls(WEB, { 'http://audit': FAILED, 'http://vault': FAILED, 'http://orders': 'ok' })

@@ -91,7 +91,7 @@ function closingNote(summaries: readonly TrafficSummary[]): string[] {
     .filter(({ Figures }) => Figures.Requests === 0 && Figures.Connections + Figures.OpenConnections > 0)
     .map(({ Destination }) => [displayName(Destination)])
   const title =
-    'The switch makes Envoy close the open connections of these TCP services. Allowed callers can reconnect at once:'
+    'Unless proxy-defaults sets graceful_default_deny, the switch makes Envoy close the open connections of these TCP services:'
   return section(title, ['Destination'], names.sort())
 }
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Intention } from '#codec'
-import { ALIAS_SOURCE_DESCRIPTION, intentionRules, type ProxyConfig } from '#mesh'
+import { ALIAS_SOURCE_DESCRIPTION, intentionPrecedence, intentionRules, type ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
-import { servicesLosingCallers, withTcpClose } from './tcp-close.ts'
+import { healthCheckRoutes, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
 const proxyConfig = {
@@ -60,4 +60,33 @@ test('adding or removing the alias of a caller closes no connections, but denyin
   assert.deepEqual(servicesLosingCallers(switched, withSources('shop_web allow')), [])
   assert.deepEqual(servicesLosingCallers(switched, withSources()), ['db'])
   assert.deepEqual(servicesLosingCallers(switched, withSources('web deny alias', 'shop_web deny')), ['db'])
+})
+
+test('with graceful_default_deny, a new default closes no connections, but every other denial does', () => {
+  /** Each intention is `SOURCE DESTINATION ACTION`, followed by the source's datacenter if it has one. */
+  const graceful = (DefaultAllow: boolean, ...texts: readonly string[]) => {
+    const intentions = texts.map((text) => {
+      const [SourceName = '', DestinationName = '', Action = '', SourceDatacenter = ''] = text.split(' ')
+      const Precedence = intentionPrecedence(SourceName, DestinationName)
+      return Intention.of({ SourceName, DestinationName, Action, SourceDatacenter, Precedence })
+    })
+    const policy = { ...Public, DefaultAllow, Rules: intentionRules('c.consul', intentions) }
+    return { ...proxyConfig, Public: policy, Config: { graceful_default_deny: true } } as unknown as ProxyConfig
+  }
+  const web = 'web db allow'
+  const after = graceful(false, web)
+  for (const before of [
+    graceful(true, web),
+    graceful(false, web, '* * allow'),
+    graceful(false, web, '* * allow dc2'),
+  ]) {
+    assert.deepEqual(servicesLosingCallers(before, after), [])
+    assert.deepEqual(healthCheckRoutes(before), healthCheckRoutes(after))
+    assert.deepEqual(servicesLosingCallers(before, { ...after, Config: {} } as ProxyConfig), ['db'])
+    for (const denial of ['job db deny', 'job * deny', '* db deny', '* * deny dc2']) {
+      assert.deepEqual(servicesLosingCallers(before, graceful(false, web, denial)), ['db'], denial)
+      assert.notDeepEqual(healthCheckRoutes(before), healthCheckRoutes(graceful(false, web, denial)), denial)
+    }
+  }
+  assert.deepEqual(servicesLosingCallers(after, graceful(false)), ['db'])
 })

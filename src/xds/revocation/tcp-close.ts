@@ -22,6 +22,7 @@ import { httpConnectionManager } from '../resources/http-manager.ts'
 import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
+import { hasGracefulDefaultDeny, withDefaultOf } from './graceful-default-deny.ts'
 
 /**
  * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
@@ -43,7 +44,11 @@ interface L4Service {
   readonly service: string
   readonly said: CallerPolicy
   readonly clusters: readonly string[]
+  /** Whether a change of the mesh's default leaves its connections open. */
+  readonly isGraceful: boolean
 }
+
+const DENY_ALL: CallerPolicy = { DefaultAllow: false, Rules: [] }
 
 type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
 
@@ -54,13 +59,15 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
       service: inbound.Name,
       said: inbound,
       clusters: inbound.Targets.map(({ SNI }) => SNI),
+      isGraceful: hasGracefulDefaultDeny(proxyConfig.Config),
     }))
   }
   const ports = servedPorts(proxyConfig).filter(({ protocol }) => !isL7Protocol(protocol))
-  const services = [...Map.groupBy(ports, ({ service }) => service)].map(([{ Service, Public }, own]) => ({
+  const services = [...Map.groupBy(ports, ({ service }) => service)].map(([{ Service, Public, Config }, own]) => ({
     service: Service,
     said: Public,
     clusters: own.map(portClusterName),
+    isGraceful: hasGracefulDefaultDeny(Config),
   }))
   // The order must not depend on which service is the primary, because the route table's version depends on the order.
   return services.sort((a, b) => (a.service < b.service ? -1 : 1))
@@ -86,9 +93,11 @@ export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string
 export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
   if (!enforcesIntentions(before) || !enforcesIntentions(now)) return []
   const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
-  return l4Services(now).flatMap(({ service, said: inbound }) => {
+  return l4Services(now).flatMap(({ service, said, isGraceful }) => {
     const old = earlier.get(service)
-    return old && revokesCallers(withoutOwnAliases(old, inbound), withoutOwnAliases(inbound, old)) ? [service] : []
+    if (!old) return []
+    const next = isGraceful ? withDefaultOf(said, old) : said
+    return revokesCallers(withoutOwnAliases(old, next), withoutOwnAliases(next, old)) ? [service] : []
   })
 }
 
@@ -240,10 +249,14 @@ export function healthCheckRoutes(
   isUnfinished = false,
 ): RouteConfiguration {
   const rules = (enforcesIntentions(proxyConfig) ? l4Services(proxyConfig) : []).map(
-    ({ service, said: { DefaultAllow, Rules } }) => [
-      ...[service, DefaultAllow],
-      Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),
-    ],
+    ({ service, said, isGraceful }) => {
+      // The default policy changes with a restart of the servers, so every Envoy misses that change.
+      const { DefaultAllow, Rules } = isGraceful ? withDefaultOf(said, DENY_ALL) : said
+      return [
+        ...[service, DefaultAllow],
+        Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),
+      ]
+    },
   )
   return {
     name: REVOCATION_LISTENER,

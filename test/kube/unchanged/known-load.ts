@@ -71,9 +71,7 @@ async function tcp({ hostname, port }: URL): Promise<Measured> {
     counts.BytesReceived += length
     if (length !== 2 * PAYLOAD.length) throw new Error(`${length} bytes`)
   }
-  const results = await spread(CONNECTIONS, () =>
-    process.env['RECONNECTS'] === 'true' ? exchange().catch(exchange) : exchange(),
-  )
+  const results = await spread(CONNECTIONS, exchange)
   return { counts, percentiles: {}, failures: failuresOf(results) }
 }
 

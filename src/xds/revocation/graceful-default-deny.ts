@@ -1,0 +1,21 @@
+/**
+ * The proxy setting `graceful_default_deny`. Closing a TCP service's connections also interrupts its allowed callers
+ * (tcp-close.ts), and the switch to default-deny would do that to every service at once. With this setting, a change of
+ * the mesh's default lets connections drain. Every other denial still closes them.
+ */
+import { type CallerPolicy, intentionPrecedence } from '#mesh'
+
+const ALL_TO_ALL = intentionPrecedence('*', '*')
+
+export const hasGracefulDefaultDeny = (config: Readonly<Record<string, unknown>>): boolean =>
+  String(config['graceful_default_deny']) === 'true'
+
+/** Whether a rule is an intention from `*` to `*`. One that denies a datacenter is a revocation, not a default. */
+const isDefault = ({ Source, Precedence, SourceDatacenter, Action }: CallerPolicy['Rules'][number]): boolean =>
+  Source === '*' && Precedence === ALL_TO_ALL && (SourceDatacenter === '' || Action === 'allow')
+
+/** Returns a policy with the default of another one: its default policy, and its intentions from `*` to `*`. */
+export const withDefaultOf = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
+  DefaultAllow: other.DefaultAllow,
+  Rules: [...policy.Rules.filter((rule) => !isDefault(rule)), ...other.Rules.filter(isDefault)],
+})
