@@ -189,7 +189,8 @@ test('bad traffic reports', async (context) => {
       for (let count = 0; count < 6; count++) await written(open(session, METRICS_PATH), unfinished)
       // These smaller reports need the whole memory budget, so the server ends the streams above.
       announced.writeUInt32BE(PADDING.length - 1, 1)
-      for (let count = 0; count < 16; count++) await written(open(session, METRICS_PATH), announced)
+      // A connection for reports allows only a few streams.
+      for (let count = 0; count < 16; count++) await written(open(sessionOf(each), METRICS_PATH), announced)
     })
   })
 })
