@@ -232,3 +232,16 @@ test("only a connection's first call widens the window, and the connection then 
   assert.deepEqual(await settingsAfter('/a.B/Wide', '/a.B/C'), [512 * 1024, 10])
   assert.deepEqual(await settingsAfter('/a.B/C', '/a.B/Wide', '/a.B/C'), [65_535, 80])
 })
+
+test('the window stays narrow if another call began while the first one was being authorized', async () => {
+  const second = Promise.withResolvers<void>()
+  const { call, session } = await serving(async function* (each) {
+    if (each.path === '/a.B/Wide') await second.promise.then(() => each.widenWindow?.())
+    else second.resolve()
+    yield each.message
+  })
+  const body = framed(Buffer.from('x'))
+  await Promise.all([call(body, '/a.B/Wide').next(), call(body).next()])
+  await call(body).next()
+  assert.equal(session.remoteSettings.initialWindowSize, 65_535)
+})

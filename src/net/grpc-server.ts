@@ -42,7 +42,7 @@ export interface GrpcCall {
    */
   onMessageLength?(check: (bytes: number) => void): void
   /**
-   * Lets the client send large messages without waiting for window updates, if this is the connection's first call. The
+   * Lets the client send large messages without waiting for window updates, if this is the connection's only call. The
    * connection then allows fewer concurrent calls, so that the client cannot make the server buffer more.
    */
   widenWindow?(): void
@@ -201,7 +201,8 @@ class GrpcConnection {
           check = given
         },
         widenWindow: () => {
-          if (stream.id === 1) this.#widenWindow()
+          // Calls that are already open would get the wide window too, whatever the new limit.
+          if (this.#session.state.lastProcStreamID === 1) this.#widenWindow()
         },
         metadata: (name) => headers[name]?.toString() ?? '',
         signal: controller.signal,
