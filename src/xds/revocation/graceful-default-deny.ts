@@ -14,6 +14,15 @@ export const hasGracefulDefaultDeny = (config: Readonly<Record<string, unknown>>
 const isDefault = ({ Source, Precedence, SourceDatacenter, Action }: CallerPolicy['Rules'][number]): boolean =>
   Source === '*' && Precedence === ALL_TO_ALL && (SourceDatacenter === '' || Action === 'allow')
 
+const deniedDatacenters = ({ Rules }: CallerPolicy): readonly string[] =>
+  Rules.filter(({ Source, Action }) => Source === '*' && Action === 'deny')
+    .map(({ SourceDatacenter }) => SourceDatacenter)
+    .filter((name) => name !== '')
+
+/** Whether a datacenter is newly evicted or denied. Its connections may still be draining after the switch. */
+export const deniesAnotherDatacenter = (before: CallerPolicy, now: CallerPolicy): boolean =>
+  deniedDatacenters(now).some((name) => !deniedDatacenters(before).includes(name))
+
 /** Returns a policy with the default of another one: its default policy, and its intentions from `*` to `*`. */
 export const withDefaultOf = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
   DefaultAllow: other.DefaultAllow,

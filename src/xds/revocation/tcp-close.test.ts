@@ -89,4 +89,5 @@ test('with graceful_default_deny, a new default closes no connections, but every
     }
   }
   assert.deepEqual(servicesLosingCallers(after, graceful(false)), ['db'])
+  assert.deepEqual(servicesLosingCallers(after, graceful(false, web, '* * deny dc2')), ['db'])
 })

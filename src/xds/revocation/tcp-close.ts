@@ -22,7 +22,7 @@ import { httpConnectionManager } from '../resources/http-manager.ts'
 import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
-import { hasGracefulDefaultDeny, withDefaultOf } from './graceful-default-deny.ts'
+import { deniesAnotherDatacenter, hasGracefulDefaultDeny, withDefaultOf } from './graceful-default-deny.ts'
 
 /**
  * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
@@ -96,6 +96,7 @@ export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): re
   return l4Services(now).flatMap(({ service, said, isGraceful }) => {
     const old = earlier.get(service)
     if (!old) return []
+    if (isGraceful && deniesAnotherDatacenter(old, said)) return [service]
     const next = isGraceful ? withDefaultOf(said, old) : said
     return revokesCallers(withoutOwnAliases(old, next), withoutOwnAliases(next, old)) ? [service] : []
   })
