@@ -30,7 +30,7 @@ export class AgentApi {
     return this.#withErrorPrefix(doing, () => this.#client.get(question, { query, signal: this.#signal }))
   }
 
-  /** Like `get()`, and also says whether ACLs have removed results. @throws REQUEST_FAILED */
+  /** Like `get()`, but also returns whether the results were filtered by ACLs. @throws REQUEST_FAILED */
   getFiltered<T>(
     doing: string,
     question: ApiResource<T>,

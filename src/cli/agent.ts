@@ -52,7 +52,7 @@ async function serve(
       )
   }
   // Install the SIGHUP handler before starting the server. Startup can be slow, and the configuration files may change
-  // while it is running.
+  // before startup completes.
   process.on('SIGHUP', reload)
   const emptied = (paths: readonly string[]) =>
     log.warn('automatic reload paused because a file became empty; use SIGHUP or `hanse reload` to load it anyway', {
@@ -80,8 +80,8 @@ async function serve(
     throw error
   })
   if (agent === undefined) return 0
-  // Write the V8 compile cache now instead of at exit. The next process (the second datacenter of `hanse up`) then
-  // starts in half the time and avoids the compiler's 45 MB of memory.
+  // Write the V8 compile cache now instead of at exit. Another agent that starts while this agent runs (as in
+  // `hanse up`) can then use the cache, which halves its startup time and saves 45 MB of compiler memory.
   flushCompileCache()
   running = agent
   if (isReloadDue) reload()

@@ -186,20 +186,19 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
   'federation evict': {
-    summary: 'Ends the access of a compromised or lost datacenter to the federation',
+    summary: 'Revokes a compromised or lost datacenter’s access to the federation',
     load: () => import('./federation/evict.ts'),
   },
   'federation exposed': {
-    summary: 'Lists, deletes or keeps the tokens and auth methods from before a compromise',
+    summary: 'Lists, deletes or keeps tokens and auth methods that may be compromised',
     load: () => import('./federation/exposed.ts'),
   },
   'federation follow-primary': {
-    summary:
-      'Makes a secondary replicate from a rebuilt primary datacenter, whose data then replaces the previously replicated data',
+    summary: 'Starts replication from a rebuilt primary datacenter, replacing the secondary’s replicated data',
     load: () => import('./federation/follow-primary.ts'),
   },
   'federation grant': {
-    summary: 'Sets the services whose config entries an invited datacenter may write',
+    summary: 'Grants an invited datacenter write access to the config entries of selected services',
     load: () => import('./federation/grant.ts'),
   },
   'federation import': {
@@ -207,7 +206,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/import.ts'),
   },
   'federation invite': {
-    summary: 'Prints a single-use invitation with which a datacenter joins the federation',
+    summary: 'Prints a single-use invitation for a datacenter to join the federation',
     load: () => import('./federation/invite.ts'),
   },
   'federation join': {
@@ -215,7 +214,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/join.ts'),
   },
   'federation leave': {
-    summary: 'Removes a secondary datacenter that is being retired from the federation',
+    summary: 'Removes a secondary datacenter from the federation for decommissioning',
     load: () => import('./federation/leave.ts'),
   },
   'federation members': {

@@ -11,7 +11,7 @@ type CommandWithSummary = Command & { readonly summary: string }
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
-/** The completions offered once the user has typed the command in `words`: that command's subcommands and flags. */
+/** The subcommands (`next`) and flags to offer after the user has typed the command in `words`, such as "acl token". */
 interface CompletionPoint {
   readonly words: string
   readonly next: readonly string[]

@@ -4,7 +4,10 @@
 import { createInterface } from 'node:readline'
 import type { CommandContext } from './command.ts'
 
-/** Scripts have no terminal, or redirect the output, and must not wait for an answer. Nor does `-auto-approve` wait. */
+/**
+ * Prompts for yes or no, and returns whether the operator confirmed. Returns true without prompting if `-auto-approve`
+ * is set, or if standard input or output is not a terminal, so that scripts never block.
+ */
 export async function confirm(
   { flags, stdin, stdout, signal }: Pick<CommandContext, 'flags' | 'stdin' | 'stdout' | 'signal'>,
   question: string,

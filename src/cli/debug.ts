@@ -57,7 +57,7 @@ interface Plan {
   readonly archive: string | undefined
 }
 
-/** @throws FLAG_VALUE */
+/** Reads the capture targets, timing and output path from the flags. @throws FLAG_VALUE */
 function planOf(flags: Flags, wallMs: number): Plan {
   const targets = flags.list('capture').flatMap((words) => words.split(','))
   const unknown = targets.find((target) => !TARGETS.includes(target))

@@ -87,7 +87,7 @@ export const cliError = errorTable({
     hint: ({ isNamespaced }: { method: string; isNamespaced?: boolean }) =>
       isNamespaced
         ? 'run the pod with a ServiceAccount that matches connectInject.aclBindingRuleSelector'
-        : 'set serviceAccountName to a ServiceAccount that is named like the service and matches connectInject.aclBindingRuleSelector, which excludes "default" unless you change it. With global.enableConsulNamespaces, a pod can use any ServiceAccount',
+        : 'set serviceAccountName to a ServiceAccount that has the same name as the service and matches connectInject.aclBindingRuleSelector. The default selector excludes the ServiceAccount "default". With global.enableConsulNamespaces, a pod can use any ServiceAccount',
   },
   POD_NOT_AUTHORIZED: {
     status: 403,
@@ -111,7 +111,7 @@ export const cliError = errorTable({
     status: 400,
     message: ({ id }: { id: string }) => `Cannot redirect traffic to "${id}": the proxy is not in transparent mode`,
     hint: () =>
-      'the proxy would not accept the redirected connections: first set `Mode` to "transparent" in proxy-defaults or in the registration',
+      'set `Mode` to "transparent" in proxy-defaults or in the registration, so that the proxy accepts redirected connections',
   },
   REDIRECT_FAILED: {
     status: 500,

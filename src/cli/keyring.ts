@@ -33,7 +33,7 @@ function actionOf(flags: Flags): Action {
   })
 }
 
-/** @throws FLAG_VALUE */
+/** Parses -relay-factor. @throws FLAG_VALUE if the value is out of range */
 function relayFactor(flags: Flags): number | undefined {
   const factor = flags.number('relay-factor')
   if (factor === undefined || (factor >= 0 && factor <= MAX_RELAY_FACTOR)) return factor

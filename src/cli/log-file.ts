@@ -33,7 +33,7 @@ export class LogFile {
     this.#sinceMs = clock.nowMs()
   }
 
-  /** Never throws: a full disk must not stop the agent. */
+  /** Appends a line. Never throws, because a full disk must not stop the agent. */
   write(line: string): void {
     const bytes = Buffer.byteLength(line) + 1
     if (this.#needsRotation(bytes)) this.#rotate()
@@ -59,7 +59,7 @@ export class LogFile {
     const { dir, name, ext } = parse(this.#path)
     const stamp = new Date(this.#clock.wallMs()).toISOString().replaceAll(':', '-')
     const older = join(dir, `${name}-${stamp}${ext}`)
-    // Two rotations within one millisecond would produce the same name.
+    // Skip a second rotation within the same millisecond, which would overwrite the first rotated file.
     if (existsSync(older)) return
     this.#bytes = 0
     try {

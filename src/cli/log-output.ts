@@ -27,7 +27,7 @@ export class LossyLineWriter {
     this.#write = write
   }
 
-  /** Never throws. @returns whether the line is written */
+  /** Writes a line, and never throws. @returns whether the write succeeded */
   write(line: string): boolean {
     // Start with a newline, because the previous line may have been written partially.
     const said = this.#lost === 0 ? '' : `\n==> Log lines that could not be written: ${this.#lost} (${this.#reason})\n`

@@ -1,6 +1,6 @@
 /**
- * Consul's ways to name a namespace on the command line, translated to qualified service names: the `-namespace` flag,
- * and `<namespace>/<service>` arguments.
+ * Converts Consul's command-line syntax for namespaces (the `-namespace` flag and `<namespace>/<service>` arguments) to
+ * Hanse's qualified service names, which have the form `<namespace>_<service>`.
  */
 import {
   DEFAULT_NAMESPACE,
@@ -20,7 +20,7 @@ export const NAMESPACE_FLAG: FlagSpecs = {
   namespace: {
     kind: 'string',
     value: 'name',
-    help: 'Namespace: use only names of the form <namespace>_<name>, and omit that prefix',
+    help: 'Restrict the command to this namespace. Names are then given and listed without their <namespace>_ prefix',
   },
 }
 
@@ -30,7 +30,7 @@ export function namespaceOf(flags: Flags): string | undefined {
   if (!namespace) return undefined
   if (isNamespaceName(namespace)) return namespace.toLowerCase()
   throw cliError('ARGUMENTS', {
-    message: `Invalid -namespace "${namespace}": a namespace has at most 63 letters, digits and inner hyphens`,
+    message: `Invalid -namespace "${namespace}": a namespace has at most 63 letters, digits and hyphens, and cannot start or end with a hyphen`,
   })
 }
 
@@ -38,7 +38,10 @@ export function namespaceOf(flags: Flags): string | undefined {
 export const nameWithNamespace = (namespace: string, name: string): string =>
   name === '*' ? namespaceWildcard(namespace) : qualifiedName(namespace, name)
 
-/** The inverse of `nameWithNamespace()`: undefined if the name is in another namespace. No namespace keeps any name. */
+/**
+ * Removes the namespace prefix from a qualified name: `prod_api` becomes `api`. Returns undefined if the name is in a
+ * different namespace. If `namespace` is undefined, returns the name unchanged.
+ */
 export function nameInNamespace(namespace: string | undefined, qualified: string): string | undefined {
   if (namespace === undefined) return qualified
   if (wildcardNamespace(qualified) === namespace) return '*'
@@ -46,7 +49,10 @@ export function nameInNamespace(namespace: string | undefined, qualified: string
   return qualified !== '*' && split.namespace.toLowerCase() === namespace ? split.name : undefined
 }
 
-/** Translates `[default/]<namespace>/<service>`, where `default` is Consul's partition. Keeps any other argument. */
+/**
+ * Converts `[default/]<namespace>/<service>` to a qualified name; the optional `default/` is Consul's partition.
+ * Returns an argument of any other form unchanged.
+ */
 function translated(argument: string): string {
   const [, namespace = '', name = ''] = /^(?:default\/)?([^/]+)\/([^/]+)$/.exec(argument) ?? []
   if (namespace === '*' && name === '*') return '*'
@@ -54,11 +60,11 @@ function translated(argument: string): string {
 }
 
 /**
- * Translates the arguments that name services. A service's own name may contain a slash, so an argument stays as it is
- * if a service or an intention already has that name.
+ * Converts `<namespace>/<service>` arguments to qualified names, such as `prod_api`. An argument is left unchanged if
+ * an existing service or intention uses exactly that name, because service names may contain a slash.
  *
- * @param creates - whether the command creates an intention. Other commands have always taken `default/*` for `*`, and
- *   still do unless an intention has the wildcard of the `default` namespace.
+ * @param creates - whether the command creates an intention. If false, `default/*` means `*` for backward
+ *   compatibility, unless an existing intention uses the `default` namespace's wildcard.
  * @throws REQUEST_FAILED
  */
 export async function serviceArguments(

@@ -29,7 +29,7 @@ export function rejectExistingFiles({ cert, key }: PemPaths): void {
   for (const path of [cert, key]) if (existsSync(path)) throw cliError('FILE_EXISTS', { path })
 }
 
-/** Writes both files or neither. @throws FILE_EXISTS, FILE_UNWRITABLE */
+/** Writes a certificate file and its key file, either both or neither. @throws FILE_EXISTS, FILE_UNWRITABLE */
 export function writePair(paths: PemPaths, pair: PemPair): void {
   writeNew(paths.cert, pair.certPem, CERTIFICATE_MODE)
   try {

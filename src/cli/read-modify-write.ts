@@ -1,7 +1,6 @@
 /**
- * Read-modify-write with check-and-set. A record is read from the datacenter that handles writes to that record,
- * because a replicated copy may lag. An update therefore never restores something that another client removed
- * concurrently.
+ * Read-modify-write with check-and-set. Each record is read from the datacenter that handles its writes. Reading a
+ * lagging replica instead could make the update restore something that another client has just removed.
  */
 import { HanseError } from '#base'
 import { AGENT_SELF, clientError, type Query } from '#client'
@@ -25,7 +24,7 @@ export const FRESH_READ: Query = { stale: false }
  */
 export async function primaryReadQuery(agent: AgentApi): Promise<Query> {
   const doing = 'Error finding the primary datacenter'
-  // Two ways to find the primary datacenter. /v1/agent/self needs agent:read. /v1/acl/replication needs no ACL
+  // Try two endpoints to find the primary datacenter. /v1/agent/self needs agent:read. /v1/acl/replication needs no ACL
   // permission, and works in secondaries with ACLs enabled.
   const ways = [
     async () => (await agent.get(doing, AGENT_SELF, FRESH_READ)).Config.PrimaryDatacenter,

@@ -41,7 +41,7 @@ async function ownName(agent: AgentApi, wan: boolean): Promise<string> {
   return wan ? `${Config.NodeName}.${Config.Datacenter}` : Config.NodeName
 }
 
-/** @throws ARGUMENTS */
+/** Returns a node's network coordinate. @throws ARGUMENTS if the node has none */
 function coordinateOf(all: readonly Named[], name: string, wan: boolean): Coordinate {
   const found = all.find((each) => each.name === name)
   if (found) return found.coordinate

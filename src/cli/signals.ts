@@ -45,8 +45,8 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
   process.on('SIGHUP', () => {
     if (!isService) stop('SIGHUP')
   })
-  // By default, SIGUSR1 makes Node open a debugger port to all local users. Consul operators send this signal to dump
-  // metrics.
+  // Override Node's default for SIGUSR1, which opens a debugger port to all local users. Operators would trigger that
+  // by accident, because in Consul this signal dumps metrics.
   process.on('SIGUSR1', () => {})
   if (started) {
     process.stdin.on('close', () => stop('the end of standard input'))

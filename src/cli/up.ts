@@ -38,7 +38,7 @@ gateways route by SNI.`,
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
     'demo-traffic': {
       kind: 'bool',
-      help: 'After the verification, make a few calls per second; without -data-dir, also between the services of a demo shop. "npm start" sets this flag',
+      help: 'After the verification, generate a few calls per second. Unless -data-dir is set, also run a demo shop whose services call each other. "npm start" sets this flag',
     },
     check: { kind: 'bool', help: 'Exit after the verification, with status 0 if it succeeded' },
   },

@@ -74,7 +74,8 @@ export const command: Command = {
         ...{ ask, clock: systemClock, random: systemRandom, signal: end },
         ...{ handle, warn, onRecovery },
       })
-      // A pending blocking query may last minutes. Closing the client cancels it.
+      // After a handler failure, do not wait for the pending blocking query, which may last minutes. Closing the client
+      // cancels it.
       await Promise.race([watching, aborted(failure.signal)])
       if (failure.signal.aborted) throw failure.signal.reason
       return 0

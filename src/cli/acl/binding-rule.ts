@@ -24,17 +24,17 @@ const FIELD_FLAGS: FlagSpecs = {
   'bind-type': {
     kind: 'string',
     value: 'type',
-    help: 'What the rule binds tokens to: service, node, role, policy or templated-policy',
+    help: 'Type of object that the rule attaches to a login token: service, node, role, policy or templated-policy',
   },
   'bind-name': {
     kind: 'string',
     value: 'name',
-    help: 'Name to bind tokens to; may interpolate identity attributes of the login',
+    help: 'Name of the object to attach to a login token; may interpolate identity attributes of the login',
   },
   'bind-vars': { kind: 'list', value: 'name=value', help: 'Variable of a templated policy' },
 }
 
-/** @throws ARGUMENTS, REQUEST_FAILED */
+/** Returns the full ID of the binding rule that -id identifies. @throws ARGUMENTS, REQUEST_FAILED */
 async function idOf(agent: AgentApi, flags: Flags): Promise<string> {
   const id = flags.string('id')
   if (id === undefined) throw cliError('ARGUMENTS', { message: 'Must specify the -id parameter' })

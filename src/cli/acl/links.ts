@@ -114,8 +114,8 @@ export function mergeLinks(before: Links, more: Links): Links {
 }
 
 /**
- * Returns a copy of `before` in which each list (policies, service identities, …) is replaced by the corresponding list
- * in `by`. Where the list in `by` is empty, the list from `before` is retained.
+ * Returns a copy of `before` with its lists (policies, service identities, …) overridden by the lists in
+ * `replacements`. An empty list in `replacements` overrides nothing.
  */
 export function replaceLinks(before: Links, by: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>

@@ -68,7 +68,12 @@ export const read: Command = {
 
 export const preview: Command = {
   name: 'acl templated-policy preview',
-  flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...NAME, var: { kind: 'list', value: 'name:value', help: 'Variable' } },
+  flags: {
+    ...API_FLAGS,
+    ...FORMAT_FLAGS,
+    ...NAME,
+    var: { kind: 'list', value: 'name:value', help: 'Variable of the templated policy' },
+  },
   run: (context) =>
     withAgent(context, async (agent) => {
       const name = nameOf(context.flags)

@@ -37,7 +37,7 @@ const LINKS: FlagSpecs = { ...LINK_FLAGS, ...ROLE_LINK_FLAGS }
 const prefixed = (prefix: string, specs: FlagSpecs): FlagSpecs =>
   Object.fromEntries(Object.entries(specs).map(([name, spec]) => [`${prefix}${name}`, spec]))
 
-/** @throws ARGUMENTS, REQUEST_FAILED */
+/** Returns the full accessor ID of the token that -accessor-id or -id identifies. @throws ARGUMENTS, REQUEST_FAILED */
 async function accessorOf(agent: AgentApi, flags: Flags): Promise<string> {
   const accessor = flags.string('accessor-id') ?? flags.string('id')
   if (accessor === undefined) throw cliError('ARGUMENTS', { message: 'Must specify the -accessor-id parameter' })

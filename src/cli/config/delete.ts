@@ -16,7 +16,9 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
     throw cliError('ARGUMENTS', { message: "filename can't be used with kind or name" })
   }
   if (context.flags.has('namespace')) {
-    throw cliError('ARGUMENTS', { message: 'Cannot use -namespace with -filename: the file has the qualified name' })
+    throw cliError('ARGUMENTS', {
+      message: 'Cannot use -namespace with -filename: put the namespace in the entry’s name in the file',
+    })
   }
   const entry = await readEntryText(file, 'Failed to decode config entry input', context)
   const kind = entryStringField(entry, 'Kind')

@@ -62,7 +62,10 @@ export function casOf(flags: Flags): { readonly cas: number | undefined } {
   return { cas: given ? index : undefined }
 }
 
-/** Returns an entry's name. A singleton kind, such as `mesh`, may omit the name and then gets its fixed one. */
+/**
+ * Returns `name`. If `name` is empty and the kind allows only one entry (such as `mesh`), returns that entry's fixed
+ * name.
+ */
 export function nameOrDefault(kind: string, name: string): string {
   return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }

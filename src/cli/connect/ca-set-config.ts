@@ -11,7 +11,10 @@ import { cliError } from '../errors.ts'
 const ROOT_UNCHANGED =
   'The root certificate and its key are unchanged. To replace them, run: hanse federation rotate mesh-root'
 
-/** Returns a text that changes when a root is added or activated; undefined if the roots cannot be read. */
+/**
+ * Returns the IDs of the CA roots as one string, for detecting that a root was added or activated. Returns undefined if
+ * the roots cannot be read.
+ */
 async function rootIdsOf(agent: AgentApi): Promise<string | undefined> {
   const route = { path: '/v1/connect/ca/roots', kind: IndexedCARoots }
   const roots = await agent.get('Error reading the roots', route, { consistent: true }).catch(() => undefined)

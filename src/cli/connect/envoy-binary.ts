@@ -63,8 +63,8 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
 }
 
 /**
- * Matches Envoy's hot restart flags. If the user passes none of them, hot restart is disabled, because all Envoys on a
- * host would otherwise claim the same base ID.
+ * Matches Envoy's hot restart flags. If the user passes none of these flags, Hanse disables hot restart. With hot
+ * restart enabled, all Envoys on a host would claim the same base ID.
  */
 const HOT_RESTART = /^--(restart-epoch|base-id|base-id-path|use-dynamic-base-id|disable-hot-restart)\b/
 

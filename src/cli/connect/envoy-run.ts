@@ -163,7 +163,7 @@ function gatewayKind(flags: Flags): string | undefined {
   return flags.bool('mesh-gateway') ? 'mesh-gateway' : undefined
 }
 
-/** @throws ARGUMENTS if no flag selects a proxy */
+/** Builds the proxy selector from the flags. @throws ARGUMENTS if no flag selects a proxy */
 function proxySelectorOf(flags: Flags, kind: string | undefined): ProxySelector {
   const [id, service, sidecarFor] = ['proxy-id', 'service', 'sidecar-for'].map((name) => flags.string(name))
   if (id !== undefined) return { id }

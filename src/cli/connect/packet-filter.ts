@@ -81,8 +81,8 @@ class PacketFilter {
     const rules = nftRules(this.#wanted, families)
     const run = (input: string) => this.#run(['nft', '-f', '-'], input)
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
-    // Also delete any IPv6 rules left by an earlier run. If the deletion fails, the kernel does not support IPv6 rules,
-    // so none can exist. In that case, install the new rules without the deletion.
+    // Also delete any IPv6 rules left by an earlier run. The deletion fails on a kernel without IPv6 support. Such a
+    // kernel has no IPv6 rules to delete, so retry with only the new rules.
     return (await run(NFT_DELETE_IPV6_RULES + rules)) && run(rules)
   }
 
@@ -122,7 +122,7 @@ class PacketFilter {
     })
   }
 
-  /** @returns the error; undefined on success */
+  /** Runs a command in the target network namespace. @returns the error message, or undefined on success */
   async #run(words: readonly string[], input = ''): Promise<string | undefined> {
     const { env, signal, flags } = this.#context
     const namespace = flags.string('netns')

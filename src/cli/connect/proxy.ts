@@ -30,7 +30,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     },
     check: {
       kind: 'bool',
-      help: 'Sidecar: list the configured settings that the built-in sidecar ignores, then exit (status 1 if there are any)',
+      help: 'For sidecars only: list the configured settings that the built-in sidecar ignores, then exit (status 1 if there are any)',
     },
     'expose-servers': { kind: 'bool', help: 'Route server-to-server traffic between datacenters through this gateway' },
     address: {
@@ -56,12 +56,12 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     'refused-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'Sidecar: how long to keep using the last proxy config while the agent denies the sidecar’s config requests (default: 1m)',
+      help: 'How long a sidecar keeps using its last configuration while the agent denies its requests for updates (default: 1m)',
     },
     'unreachable-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'Sidecar: how long to keep using the last proxy config while the agent is unreachable (default: 24h)',
+      help: 'How long a sidecar keeps using its last configuration while the agent is unreachable (default: 24h)',
     },
     'log-level': { kind: 'string', value: 'level', help: 'trace, debug, info, warn or error' },
   },

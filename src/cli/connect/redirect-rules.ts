@@ -47,7 +47,10 @@ export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]):
 /** The input for `nft -f -` that removes the IPv6 rules. */
 export const NFT_DELETE_IPV6_RULES = lines(nftDeletion('ip6'))
 
-/** Adds the table before deleting it, because nft fails to delete a table that does not exist. */
+/**
+ * Renders the nft commands that delete Hanse's table. The commands add the table first, because nft fails to delete a
+ * table that does not exist.
+ */
 function nftDeletion(family: FamilyRules['family']): readonly string[] {
   return [`add table ${family} ${TABLE_NAME}`, `delete table ${family} ${TABLE_NAME}`]
 }
@@ -87,8 +90,8 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
 }
 
 /**
- * Returns the iptables table that an action (redirect or block) uses, and the rules that jump from that table's
- * built-in chains to Hanse's chains. The rules omit the leading `-A` or `-C`.
+ * Returns the iptables table for an action (`nat` for redirect, `filter` for block) and the jump rules, which send
+ * packets from the table's built-in chains to Hanse's chains. The rules omit the leading `-A` or `-C`.
  */
 export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
   const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']

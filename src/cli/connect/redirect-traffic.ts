@@ -62,7 +62,7 @@ function registeredPorts({ ID, Port, Proxy: proxy }: ProxyService, checks: reado
   }
 }
 
-/** @throws ARGUMENTS, FLAG_VALUE */
+/** Builds the redirection settings from the flags and the proxy's registered ports. @throws ARGUMENTS, FLAG_VALUE */
 function redirectionOf(flags: Flags, known: RegisteredPorts): Redirection {
   const each = <T>(name: string, read: (flag: string, text: string) => T) =>
     flags.list(name).flatMap((text) => text.split(',').map((word) => read(name, word.trim())))
@@ -122,7 +122,7 @@ the first.`,
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'ID of the registered sidecar, whose proxy ports are read from its registration. The ports for metrics, health checks and exposed paths are not redirected',
+      help: 'ID of the sidecar. The inbound and outbound ports are read from its registration. The ports for metrics, health checks and exposed paths are not redirected',
     },
     'node-name': {
       kind: 'string',

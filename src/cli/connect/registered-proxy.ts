@@ -45,7 +45,7 @@ export function sidecarsOf(
   return [first, ...others]
 }
 
-/** Selects a proxy by proxy ID, by the service whose sidecar it is, or by gateway kind. */
+/** Selects a proxy by proxy ID, by the ID of the service behind the sidecar, or by gateway kind. */
 export type ProxySelector =
   | { readonly id: string }
   | { readonly sidecarFor: string }

@@ -58,7 +58,8 @@ export async function runSidecar(context: CommandContext): Promise<number> {
     if (flags.bool('check')) return await check(proxyId, client, context)
     const consumer: ConfigConsumer = {
       apply: (proxyConfig) => {
-        // The first config shows that the sidecar is registered and its token is accepted.
+        // Start traffic reporting when the first config arrives, which proves that the sidecar is registered and that
+        // its token is valid.
         reporting ??= reportSidecarTraffic(proxyId, sidecar.traffic, { ...dependencies, signal: stopped.signal })
         return sidecar.apply(proxyConfig)
       },

@@ -1,6 +1,6 @@
 /**
- * `hanse federation exposed`: lists the tokens and auth methods that `rotate -compromised` has left to the operator,
- * and deletes or keeps them.
+ * `hanse federation exposed`: lists the tokens and auth methods that may be compromised but that
+ * `federation rotate -compromised` did not revoke. The operator chooses whether to delete or keep them.
  */
 import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'
@@ -32,8 +32,8 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: ExposedObjects): strin
 export const command: Command = {
   name: 'federation exposed',
   help: `Lists the tokens and auth methods of one datacenter that existed before \`hanse federation rotate -compromised\` and were not
-revoked by it. The thief may have read or created them. Global tokens are listed in the primary. A token leaves the list when you
-delete it, and an auth method when you delete it, or update it and its binding rules.
+revoked by it. An attacker may have read or created them. Global tokens are listed in the primary. To clear a token from the
+list, delete it. To clear an auth method, either delete it or update both the method and its binding rules.
 \`hanse federation status\` reports a problem until the list is empty.`,
   flags: {
     ...API_FLAGS,
@@ -42,7 +42,7 @@ delete it, and an auth method when you delete it, or update it and its binding r
       kind: 'bool',
       help: 'Delete all listed auth methods, with their binding rules and the tokens that they have issued',
     },
-    keep: { kind: 'bool', help: 'Keep whatever is not deleted, and stop listing it' },
+    keep: { kind: 'bool', help: 'Keep the remaining tokens and auth methods, and stop listing them as exposed' },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation' },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },

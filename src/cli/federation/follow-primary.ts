@@ -15,12 +15,12 @@ const TIMEOUT_MS = 3_600_000
 export const command: Command = {
   name: 'federation follow-primary',
   usage: 'CLUSTER-ID',
-  help: `If the primary datacenter is replaced by another cluster or loses its state, a secondary keeps its data and stops replicating,
-because the primary may have lost data. To continue with the old data, restore the primary from a snapshot; no further step is
-needed. To continue with the new primary, run this command in the secondary with the cluster ID shown by \`hanse federation status\`.
-The new primary's policies, roles, global tokens, config entries and certificates then replace the secondary's, and objects that
-the primary lacks are deleted. Local tokens are kept. However, if a deleted policy denied a local token something, that token is
-deleted too, so that it does not gain access.
+  help: `If the primary datacenter is replaced by another cluster or loses its state, a secondary keeps its data and stops
+replicating, because the primary may have lost data. To continue with the old data, restore the primary from a snapshot; no
+further step is needed. To continue with the new primary, run this command in the secondary with the cluster ID shown by
+\`hanse federation status\`. The new primary's policies, roles, global tokens, config entries and certificates then replace
+the secondary's, and objects that the primary lacks are deleted. Local tokens are kept. The exception is a local token that
+was restricted by a deleted policy: that token is deleted too, so that it does not gain access.
 
 A standalone datacenter or former primary that becomes a secondary also waits for this command before replicating. With -keep, the
 objects created in this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The
@@ -36,7 +36,7 @@ primary, -primary-token-file must name a file containing a token with write acce
     ...CLIENT_FLAGS,
     keep: {
       kind: 'bool',
-      help: 'First write the objects created in this datacenter to the primary, if they are missing from the primary',
+      help: 'Before replication starts, copy locally created objects to the primary, unless the primary already has them',
     },
     'primary-token-file': {
       kind: 'string',

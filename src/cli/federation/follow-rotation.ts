@@ -1,5 +1,6 @@
 /**
- * Prints the progress of a rotation until it is complete. The primary runs the rotation, so this only observes.
+ * Prints the progress of `hanse federation rotate` until the rotation is complete. The primary datacenter runs the
+ * rotation; the CLI only polls its status.
  */
 import { messageOf, sleep, systemClock } from '#base'
 import { type HttpClient, ROTATION } from '#client'
@@ -8,15 +9,18 @@ import type { CommandContext } from '../command.ts'
 import { closingText, stepText, waitText } from './rotation-text.ts'
 
 const POLL_MS = 250
-/** Most steps wait for a moment. A wait is printed once it has lasted this long, and then polled less often. */
+/**
+ * Once a rotation step has taken this long, the CLI prints what the step is waiting for and polls less often. Shorter
+ * delays are normal and are not printed.
+ */
 const NOTICEABLE_WAIT_MS = 1_500
-/** How long the primary may fail to respond, which is enough for a restart or an election. */
+/** How long to keep polling a primary that does not respond. Long enough for a restart or a leader election. */
 const MAX_OUTAGE_MS = 120_000
-const CONTINUES = 'The primary continues the rotation. To follow it, run this command again.'
+const CONTINUES = 'The primary continues the rotation. To see its progress, run this command again.'
 
 type Output = Pick<CommandContext, 'print' | 'warn' | 'signal'>
 
-/** @returns the exit status */
+/** Polls the rotation status and prints each step until the rotation finishes. @returns the exit status */
 export async function followRotation(client: HttpClient, first: RotationStatus, output: Output): Promise<number> {
   const { signal, print, warn } = output
   const progress = new Progress(print)
@@ -33,18 +37,21 @@ export async function followRotation(client: HttpClient, first: RotationStatus, 
       status = await client.get(ROTATION, { signal })
       failingSinceMs = undefined
     } catch (error) {
-      if (failingSinceMs === undefined && !signal.aborted) warn(`Failed to read the progress: ${messageOf(error)}`)
+      if (failingSinceMs === undefined && !signal.aborted)
+        warn(`Failed to read the rotation status: ${messageOf(error)}`)
       failingSinceMs ??= systemClock.nowMs()
       if (!signal.aborted && systemClock.nowMs() - failingSinceMs < MAX_OUTAGE_MS) continue
       warn(CONTINUES)
       return 1
     }
   }
-  warn('The primary no longer has this rotation, for example after a snapshot restore. Run this command again.')
+  warn(
+    'The primary has no record of this rotation, for example because a snapshot was restored. Run this command again.',
+  )
   return 1
 }
 
-/** Prints each step and each lasting wait once. */
+/** Prints each rotation step, and what a slow step is waiting for, without repeating lines across polls. */
 class Progress {
   readonly #print: Output['print']
   #id: string | undefined
@@ -57,7 +64,10 @@ class Progress {
     this.#print = print
   }
 
-  /** @returns whether the current step has lasted noticeably long */
+  /**
+   * Prints the progress since the last call.
+   * @returns whether the current step has taken at least NOTICEABLE_WAIT_MS
+   */
   show({ ID, Steps, Done, WaitingFor }: NonNullable<RotationStatus['Rotation']>): boolean {
     const steps = Steps ?? []
     if (ID !== this.#id) {

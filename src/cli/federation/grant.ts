@@ -1,5 +1,5 @@
 /**
- * `hanse federation grant`: sets the services whose config entries an invited datacenter may write.
+ * `hanse federation grant`: lets a datacenter that joined by invitation write the config entries of selected services.
  */
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
@@ -9,10 +9,15 @@ import { MEMBER_FLAGS, memberOf } from './invite.ts'
 
 export const command: Command = {
   name: 'federation grant',
-  help: `Replaces the list of service name prefixes for which an invited datacenter may write config entries, including intentions, on behalf
-of its local tokens. Config entries apply in all datacenters. The other datacenters also accept its ServiceExports only for these services.
-With ACLs, the command needs a global token with acl:write and operator:write.`,
-  flags: { ...CLIENT_FLAGS, ...MEMBER_FLAGS, none: { kind: 'bool', help: 'Removes all prefixes' } },
+  help: `Lets a datacenter that joined by invitation write the config entries and intentions of selected services, on behalf of its
+local tokens. Services are selected by name prefix, and the given prefixes replace the previous list. Config entries apply in
+all datacenters. The list also limits which of this datacenter's ServiceExports the other datacenters accept. With ACLs, the
+command needs a global token with acl:write and operator:write.`,
+  flags: {
+    ...CLIENT_FLAGS,
+    ...MEMBER_FLAGS,
+    none: { kind: 'bool', help: 'Revoke write access to the config entries of all services' },
+  },
   run(context) {
     const { flags, print } = context
     const Datacenter = memberOf(flags)
@@ -21,7 +26,9 @@ With ACLs, the command needs a global token with acl:write and operator:write.`,
       throw cliError('ARGUMENTS', { message: 'Please provide either -config-write or -none' })
     }
     return withAgent(context, async (agent) => {
-      await agent.send('Error granting', 'PUT', '/v1/federation/grant', { body: { Datacenter, ConfigWritePrefixes } })
+      await agent.send('Error granting config write access', 'PUT', '/v1/federation/grant', {
+        body: { Datacenter, ConfigWritePrefixes },
+      })
       const services = ConfigWritePrefixes.includes('')
         ? 'every service'
         : `services that begin with ${ConfigWritePrefixes.map((prefix) => `"${prefix}"`).join(', ')}`

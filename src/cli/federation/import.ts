@@ -37,7 +37,10 @@ export const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = {
   replaced: 'Replaced',
 }
 
-/** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()` */
+/**
+ * Parses the federation secret and checks that `datacenter` can join with it.
+ * @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()`
+ */
 function usableSecret(text: string, source: string, datacenter: string): FederationSecret {
   const secret = parseFederationSecret(text, source)
   const [flaw] = findFederationSecretProblems(secret, systemClock.wallMs())

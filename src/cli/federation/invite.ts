@@ -1,5 +1,5 @@
 /**
- * `hanse federation invite`: prints a single-use invitation with which one datacenter joins the federation.
+ * `hanse federation invite`: prints a single-use invitation for one datacenter to join the federation.
  */
 import { InviteReply } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -14,11 +14,11 @@ export const MEMBER_FLAGS = {
   'config-write': {
     kind: 'list',
     value: 'prefix',
-    help: 'Lets the datacenter write the config entries of services whose names begin with this prefix; "" is every service; repeatable',
+    help: 'Allow the datacenter to write config entries for services with this name prefix ("" matches all services); repeatable',
   },
 } as const satisfies FlagSpecs
 
-/** @throws FLAG_VALUE */
+/** Returns the datacenter name from -dc, in lower case. @throws FLAG_VALUE if the flag is missing */
 export function memberOf(flags: Flags): string {
   const datacenter = flags.string('dc')?.toLowerCase()
   if (!datacenter) throw cliError('FLAG_VALUE', { flag: 'dc', value: '', wanted: 'a datacenter' })
@@ -27,11 +27,13 @@ export function memberOf(flags: Flags): string {
 
 export const command: Command = {
   name: 'federation invite',
-  help: `Prints an invitation to standard output. It works once, for the datacenter that it names, and replaces any unused invitation for
-that datacenter. Keep it secret until it is used. Redeem it with \`hanse federation join\` or \`federation.invitation_file\`.
+  help: `Prints an invitation to standard output. The invitation can be used once, only by the datacenter in -dc, and replaces any
+unused invitation for that datacenter. Keep it secret until it is used. Redeem it with \`hanse federation join\` or
+\`federation.invitation_file\`.
 
-Inviting a datacenter that joined with the federation secret converts it. Inviting an invited member again replaces its certificate
-and credential, for example after they have expired. With ACLs, the command needs a global token with acl:write and operator:write.`,
+A datacenter that joined with the federation secret can redeem an invitation to switch to its own credentials. A datacenter
+that joined by invitation can redeem a new invitation to replace its certificate and credential, for example after they have
+expired. With ACLs, the command needs a global token with acl:write and operator:write.`,
   flags: {
     ...CLIENT_FLAGS,
     ...MEMBER_FLAGS,
@@ -45,7 +47,12 @@ and credential, for example after they have expired. With ACLs, the command need
       ...(flags.has('config-write') && { ConfigWritePrefixes: flags.list('config-write') }),
     }
     return withAgent(context, async (agent) => {
-      const { Invitation, Datacenter, ExpiresAt } = await agent.write('Error inviting', 'PUT', INVITATION, body)
+      const { Invitation, Datacenter, ExpiresAt } = await agent.write(
+        'Error inviting the datacenter',
+        'PUT',
+        INVITATION,
+        body,
+      )
       print(Invitation)
       warn(`==> Datacenter "${Datacenter}" can use this invitation once, until ${ExpiresAt}.`)
       return 0

@@ -1,6 +1,7 @@
 /**
- * The configuration directory of a datacenter that joins by invitation. Its CA, gossip key and management token are
- * generated here and never leave the datacenter. Those that the directory already has are kept.
+ * Generates the configuration directory for a datacenter that joins by invitation. The datacenter's CA, gossip key and
+ * management token are generated locally and never leave the datacenter. If the directory already contains them, they
+ * are reused.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +27,10 @@ interface EarlierSettings {
 
 const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : undefined)
 
-/** @throws ARGUMENTS if the directory belongs to another datacenter, or to one that joined with the secret */
+/**
+ * Reads the settings file from an earlier run, if any.
+ * @throws ARGUMENTS if the file configures a different datacenter, or was generated from the federation secret
+ */
 function earlierSettings(path: string, datacenter: string): EarlierSettings {
   const text = presentText(path)
   if (text === undefined) return {}
@@ -39,10 +43,15 @@ function earlierSettings(path: string, datacenter: string): EarlierSettings {
   }
   if (settings.datacenter !== datacenter) throw refused(`it does not configure datacenter "${datacenter}"`)
   if (settings.federation) return settings
-  throw refused('it was written for the federation secret. To convert the datacenter, run this without -config-dir')
+  throw refused(
+    'it was generated from the federation secret. To convert the datacenter to an invited member, run this command without -config-dir',
+  )
 }
 
-/** @returns the files, and whether the directory already contains this invitation */
+/**
+ * Generates the contents of the configuration directory, without writing to disk.
+ * @returns the files, and whether the directory already contains this invitation
+ */
 export function invitedFiles(
   invitation: Invitation,
   directory: string,

@@ -27,9 +27,9 @@ gossip key that only this datacenter uses and, with ACLs, its local management t
 their addresses as -additional-ipaddress, and copy the directory to each.
 Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
 
-Without -config-dir, the running datacenter at -http-addr redeems the invitation. This converts a secondary that joined with the
-federation secret, without downtime, or readmits a member whose certificate has expired. With ACLs, it needs a token with acl:write
-and operator:write.`,
+Without -config-dir, the running datacenter at -http-addr redeems the invitation. Use this to switch a secondary from the
+federation secret to its own credentials without downtime, or to readmit a member whose certificate has expired. With ACLs,
+it needs a token with acl:write and operator:write.`,
   flags: {
     'invitation-file': {
       kind: 'string',
@@ -45,7 +45,8 @@ and operator:write.`,
     const { flags, print } = context
     const file = flags.string('invitation-file')
     if (!file) throw cliError('FLAG_VALUE', { flag: 'invitation-file', value: '', wanted: 'a file' })
-    // An invitation that is given in place of the file name must not appear in an error.
+    // Catch an invitation that was passed instead of a file name. The invitation is secret, and the error from reading
+    // the "file" would print it.
     if (file.startsWith('hanse-invite-') && file.length > 255) {
       throw cliError('ARGUMENTS', { message: '-invitation-file takes the name of a file, not the invitation itself' })
     }
@@ -54,7 +55,9 @@ and operator:write.`,
     const directory = flags.string('config-dir')
     if (directory === undefined) {
       return withAgent(context, async (agent) => {
-        const { Datacenter, Primary } = await agent.write('Error joining', 'PUT', JOIN, { Invitation: text })
+        const { Datacenter, Primary } = await agent.write('Error joining the federation', 'PUT', JOIN, {
+          Invitation: text,
+        })
         print(`Datacenter "${Datacenter}" has joined the federation of primary "${Primary}" by invitation.`)
         return 0
       })

@@ -1,5 +1,5 @@
 /**
- * `hanse federation leave`: removes a secondary that is being retired.
+ * `hanse federation leave`: removes a secondary datacenter from the federation, so that it can be decommissioned.
  */
 import { AGENT_SELF } from '#client'
 import { withAgent } from '../agent-api.ts'
@@ -9,8 +9,8 @@ import { REMOVAL_FLAGS, removeMember } from './remove-member.ts'
 export const command: Command = {
   name: 'federation leave',
   usage: '[DATACENTER]',
-  help: `Removes a secondary datacenter from the federation for good: by default the agent's own, or else the one named. The other
-datacenters end its access as after \`hanse federation evict\`, but no shared key is replaced. The datacenter's own services keep
+  help: `Permanently removes a secondary DATACENTER (default: the agent's datacenter) from the federation. The other datacenters
+revoke its access, as with \`hanse federation evict\`, but no shared key is rotated. The datacenter's own services keep
 working until their certificates expire. Needs a global token with acl:write and operator:write.`,
   args: [0, 1],
   flags: REMOVAL_FLAGS,

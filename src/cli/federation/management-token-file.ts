@@ -1,10 +1,13 @@
 /**
  * The file that receives the new management token of `hanse federation rotate -compromised`.
  *
- * The token is on disk before the primary revokes the old one. A marker file beside it says how far the command got,
- * and exists until the command has reported the end of the rotation. While the marker says that the primary has not
- * accepted the token, the next run sends the same token, because the interrupted request may still arrive. Any other
- * existing file may hold a stolen token, and is neither reused nor overwritten.
+ * The new token is written to disk before the primary revokes the old token. A marker file, `<path>.pending`, records
+ * whether the primary has accepted the new token. The marker is deleted once the command has reported that the rotation
+ * is complete.
+ *
+ * If the command is interrupted before the primary accepts the token, the next run sends the same token, because the
+ * interrupted request may still arrive. In all other cases, an existing token file is neither reused nor overwritten,
+ * because it may contain a stolen token.
  */
 import { randomUUID } from 'node:crypto'
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
@@ -25,7 +28,10 @@ export class ManagementTokenFile {
     this.#marker = `${path}.pending`
   }
 
-  /** Whether a run has written the file, and was interrupted before it reported the end of the rotation. */
+  /**
+   * Whether an earlier run of the command wrote the token file but was interrupted before it reported the end of the
+   * rotation.
+   */
   get isPending(): boolean {
     return existsSync(this.#marker)
   }
@@ -36,13 +42,20 @@ export class ManagementTokenFile {
     return UUID.test(text) ? text : undefined
   }
 
-  /** @throws FILE_EXISTS unless the file is missing, or was left by a run that the primary has not accepted */
+  /**
+   * Checks that the token file either does not exist, or comes from a run that was interrupted before the primary
+   * accepted the token.
+   * @throws FILE_EXISTS
+   */
   requireUsable(): void {
     const isUnsent = this.isPending && readTextFile(this.#marker) !== ACCEPTED
     if (existsSync(this.path) && !isUnsent) throw cliError('FILE_EXISTS', { path: this.path })
   }
 
-  /** Returns a token that is durably stored in the file. @throws FILE_EXISTS, FILE_UNREADABLE, FILE_UNWRITABLE */
+  /**
+   * Generates a token, flushes it to disk and returns it. Reuses the token of an interrupted run, if there is one.
+   * @throws FILE_EXISTS, FILE_UNREADABLE, FILE_UNWRITABLE
+   */
   prepare(): string {
     this.requireUsable()
     const secret = this.read() ?? randomUUID()
@@ -69,7 +82,7 @@ export class ManagementTokenFile {
   }
 }
 
-/** A new file survives a power failure only once its directory has been synced. */
+/** Calls fsync on a directory, so that a new file in the directory survives a power failure. */
 function syncDirectory(path: string): void {
   const directory = openSync(path, 'r')
   try {

@@ -1,5 +1,5 @@
 /**
- * `hanse federation members`: lists the datacenters that are or were members, how they joined, and their certificates.
+ * `hanse federation members`: lists the current and former member datacenters, how they joined, and their certificates.
  */
 import type { ApiResource } from '#client'
 import { FederationMembers, goJson, type MemberSummary, ZERO_TIME } from '#codec'
@@ -61,14 +61,17 @@ function rotationText({ Rotation }: FederationMembers): string {
   ].join('\n')
 }
 
-/** Prefers the primary's list, which has the reports. The local replica serves a local token and an outage. */
+/**
+ * Fetches the member list, preferably from the primary, because only the primary has the members' status reports. Falls
+ * back to the local replica if the primary is unreachable or the caller's token is valid only locally.
+ */
 async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
   const local = await agent.get(ERROR_PREFIX, MEMBERS)
   if (local.Primary === '') {
     throw cliError('REQUEST_FAILED', {
       doing: ERROR_PREFIX,
       reason: 'this datacenter has no list of members',
-      hint: 'the list needs federation through mesh gateways, and a primary that runs this release of Hanse; run: hanse federation status',
+      hint: 'the member list requires federation through mesh gateways, and a primary that runs this release of Hanse; run: hanse federation status',
     })
   }
   if (!local.Members?.some(({ Report }) => Report.State === 'unknown')) return local
@@ -77,9 +80,10 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
 
 export const command: Command = {
   name: 'federation members',
-  help: `Lists the datacenters that are or were members of the federation: how each joined, its server certificate, the issuers of its
-service certificates, and whether it has applied the primary's latest change. Also shows a rotation in progress and the protections
-that are in effect. If the primary cannot be queried, shows the local copy of the list, in which reports are "unknown".`,
+  help: `Lists current and former member datacenters. For each, shows how it joined, its server certificate, the issuers of its
+service certificates, and whether it has applied the primary's latest change. Also shows a rotation in progress and the
+protections that are in effect. If the primary cannot be queried, shows the local copy of the list, with "unknown" in the
+Report column.`,
   flags: {
     ...CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

@@ -1,5 +1,6 @@
 /**
- * `hanse federation promote`: makes a secondary the primary, as planned or after the loss of the primary.
+ * `hanse federation promote`: promotes a secondary datacenter to primary, either in a planned switchover or as a
+ * failover after the primary is lost.
  */
 import { PromoteReply } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -7,7 +8,7 @@ import { CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 
-/** The server waits for other datacenters several times. */
+/** Timeout of the promote request. It is long because the server waits for other datacenters at several steps. */
 const TIMEOUT_MS = 60_000
 
 function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply, isLost: boolean): string {
@@ -31,21 +32,25 @@ export const command: Command = {
   name: 'federation promote',
   usage: 'DATACENTER',
   help: `The primary stops accepting global writes for a moment, waits until DATACENTER has replicated everything, and becomes a
-secondary. All datacenters then follow the new primary, without a restart and without a change of their configuration. Calls between
+secondary. All datacenters then replicate from the new primary, with no restart or configuration change. Calls between
 services continue. If the command is interrupted, run it again.
 
-With -primary-lost, the primary takes no part, and is fenced when it returns. The command is refused while the primary responds, and if
-DATACENTER lags behind another secondary. Changes that the lost primary had not replicated are dropped.
+With -primary-lost, the promotion proceeds without the old primary, which is fenced if it comes back. The command then fails
+if the old primary still responds, or if DATACENTER lags behind another secondary. Changes that the lost primary had not
+replicated are dropped.
 
 The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
     ...CLIENT_FLAGS,
-    'primary-lost': { kind: 'bool', help: 'Promote without the primary, which must not respond' },
+    'primary-lost': {
+      kind: 'bool',
+      help: 'Fail over without the current primary; allowed only if that primary is unreachable',
+    },
     force: {
       kind: 'bool',
-      help: 'With -primary-lost, promote even if the datacenter lags behind, another secondary reaches the primary, or your token expires',
+      help: 'With -primary-lost, promote even if the datacenter lags behind, another secondary can still reach the primary, or your token has an expiration time',
     },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
   },

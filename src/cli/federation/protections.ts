@@ -1,9 +1,10 @@
 /**
- * Renders the federation's protections, for `hanse federation status` and `hanse federation members`.
+ * Shows which of the federation's security features ("protections") are in effect, and which datacenters block the
+ * rest. Used by `hanse federation status` and `hanse federation members`.
  */
 import type { Protection } from '#codec'
 
-/** A large federation may have hundreds of datacenters that prevent a protection. */
+/** Maximum number of blocking datacenters listed for each protection. A large federation may have hundreds. */
 const MAX_DATACENTERS_SHOWN = 5
 
 export function protectionsText(protections: readonly Protection[] | null): string {

@@ -1,5 +1,5 @@
 /**
- * What `hanse federation evict` and `hanse federation leave` share: their flags, the request and the output.
+ * The flags, request and output shared by `hanse federation evict` and `hanse federation leave`.
  */
 import { goJson, RemovedMember } from '#codec'
 import type { AgentApi } from '../agent-api.ts'

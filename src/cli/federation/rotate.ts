@@ -1,5 +1,5 @@
 /**
- * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and follows its progress.
+ * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and prints its progress.
  */
 import { HttpClient, ROTATION, rotationIdOf } from '#client'
 import { type RotationPlan, type RotationStatus, ZERO_TIME } from '#codec'
@@ -17,17 +17,21 @@ const DEFAULT_TOKEN_FILE = 'new-management.token'
 export const command: Command = {
   name: 'federation rotate',
   usage: 'gossip|server-ca|mesh-root|replication|all',
-  help: `Shows the plan, asks for confirmation if it runs in a terminal, and reports progress. The primary runs the rotation, and waits for
-datacenters that are unreachable. If the command is interrupted, the rotation continues: run the command again to follow it.
+  help: `Shows the plan, asks for confirmation if it runs in a terminal, and reports progress. The primary runs the rotation, and
+waits for datacenters that are unreachable. If the command is interrupted, the rotation continues: run the command again to
+see its progress.
 
-With -compromised, the old material is dropped as soon as nothing uses it, and the rotation also covers everything that an attacker
-could fetch with it. For "replication" and "all", that includes ACL tokens: the command writes a new management token to a file, and
-the primary then revokes the token that you used.`,
+With -compromised, the old keys and credentials are revoked as soon as they are no longer in use. The rotation also replaces
+every secret that an attacker could have fetched with them. For "replication" and "all", that includes ACL tokens: the
+command writes a new management token to a file, and the primary then revokes the token that you used.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
     ...CLIENT_FLAGS,
-    compromised: { kind: 'bool', help: 'Treat the old material as stolen. Replaces a rotation that is in progress' },
+    compromised: {
+      kind: 'bool',
+      help: 'Treat the old keys and credentials as stolen, and supersede any rotation in progress',
+    },
     'new-token-file': {
       kind: 'string',
       value: 'file',
@@ -55,7 +59,7 @@ the primary then revokes the token that you used.`,
   },
 }
 
-/** Creates a client with the given token, or with the operator's. */
+/** Creates a client with the given token. The default is the token from the flags or environment. */
 type Connect = (token?: string) => HttpClient
 
 async function rotate(context: CommandContext, connect: Connect): Promise<number> {
@@ -63,7 +67,7 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   const [Target = ''] = context.args
   const Compromised = flags.bool('compromised')
   const file = new ManagementTokenFile(flags.string('new-token-file') ?? DEFAULT_TOKEN_FILE)
-  // The file of an earlier rotation must not stop one that writes no file.
+  // Only these rotations write a new management token. All others ignore a token file left by an earlier rotation.
   const usesFile = Compromised && ['replication', 'all'].includes(Target)
   const resumed = usesFile && !flags.bool('dry-run') ? await resume(context, connect, file) : undefined
   if (resumed !== undefined) return resumed
@@ -88,7 +92,12 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   return await followWithNewToken(connect(secret), started, file, context)
 }
 
-/** Returns the exit status if the plan is not to be carried out. @throws FILE_EXISTS */
+/**
+ * Decides whether to start the rotation.
+ * @returns undefined to start; the exit status if a datacenter blocks the rotation, -dry-run is set, or the operator
+ *   declines
+ * @throws FILE_EXISTS
+ */
 async function refusalOf(
   plan: RotationPlan,
   file: ManagementTokenFile,
@@ -108,15 +117,17 @@ async function refusalOf(
 }
 
 /**
- * Follows the rotation that created the token in the file. The operator's own token no longer works then.
+ * Resumes printing the progress of a `-compromised` rotation after the command was interrupted. Authenticates with the
+ * new token in `file`, because the rotation revokes the operator's original token.
  *
- * @returns the exit status, or undefined if the file does not belong to the primary's rotation
+ * @returns the exit status, or undefined if the file has no token from the primary's latest rotation
  */
 async function resume(context: CommandContext, connect: Connect, file: ManagementTokenFile) {
   const secret = file.read()
   if (secret === undefined) return undefined
   const client = connect(secret)
-  // The primary rejects a token that it has never created. The next request reports any other error.
+  // Ignore errors. If the token is rejected, the primary never created it, so there is nothing to resume. Any other
+  // error recurs in the caller's next request and is reported there.
   const status = await client.get(ROTATION, { signal: context.signal }).catch(() => undefined)
   if (status?.Rotation?.ID !== rotationIdOf(secret)) return undefined
   const { FinishedAt } = status.Rotation
@@ -124,7 +135,8 @@ async function resume(context: CommandContext, connect: Connect, file: Managemen
     context.print('This rotation is already in progress.')
     return await followWithNewToken(client, status, file, context)
   }
-  // The operator may be responding to a new leak, and must not take the old result for a new rotation.
+  // An earlier run already reported this rotation as complete. Fail instead of reporting success again, because the
+  // operator may be responding to a new leak and would believe that the keys were just rotated.
   if (!file.isPending) {
     const message = `Nothing was rotated: "${file.path}" is from the rotation that finished at ${FinishedAt}. To rotate again, name another file with -new-token-file`
     throw cliError('ARGUMENTS', { message })

@@ -1,5 +1,5 @@
 /**
- * The text that `hanse federation rotate` prints: the plan, the steps and the closing notes. Pure.
+ * The text that `hanse federation rotate` prints: the plan, the steps and the completion message.
  */
 import { escapeControlCharacters } from '#base'
 import type { RotationPlan, RotationWait } from '#codec'
@@ -28,7 +28,10 @@ const ACTIONS: Readonly<Record<string, string>> = {
   supersede: 'This rotation replaces the one that is in progress, and starts its unfinished targets again.',
 }
 
-/** Formats a section, or nothing if it has no rows. Names and reasons come from other datacenters. */
+/**
+ * Formats a section, or nothing if it has no rows. Escapes control characters, because the cells contain text supplied
+ * by other datacenters.
+ */
 function section(title: string, rows: readonly (readonly string[])[]): readonly string[] {
   const cells = rows.map((row) => ['', ...row.map((cell) => escapeControlCharacters(cell))])
   return rows.length === 0 ? [] : [`${title}\n${columns(cells)}`]
@@ -56,7 +59,7 @@ export function planText(plan: RotationPlan, tokenFile: string): string {
   ].join('\n\n')
 }
 
-/** @param index - counts from 0 */
+/** Formats a step as "[2/6] name: description". @param index - zero-based index into `steps` */
 export function stepText(steps: readonly string[], index: number): string {
   const step = steps[index] ?? ''
   const description = STEP_DESCRIPTIONS[step]

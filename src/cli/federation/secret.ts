@@ -15,10 +15,11 @@ Anyone who has the secret can join the federation as a server. Delete the file a
 
 export const command: Command = {
   name: 'federation secret',
-  help: `Writes the federation secret of a primary datacenter, in the format of \`kubectl get secret consul-federation --output yaml\`.
-The secret contains the CA certificate and key, the gossip encryption key, the replication token (if ACLs are enabled), and the
-addresses of the primary's mesh gateways. After \`hanse federation rotate server-ca\`, the CA comes from the primary instead of from
-the files, which needs a management token.
+  help: `Writes the federation secret of a primary datacenter, in the format of
+\`kubectl get secret consul-federation --output yaml\`. The secret contains the CA certificate and key, the gossip encryption
+key, the replication token (if ACLs are enabled), and the addresses of the primary's mesh gateways. After
+\`hanse federation rotate server-ca\`, the CA comes from the primary instead of from the files. Fetching that CA requires a
+management token.
 
 ${WARNING}`,
   flags: {

@@ -59,7 +59,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   return intentions
 }
 
-/** Translates a source or destination of the form `<namespace>/<service>`. */
+/** Converts a source or destination written as `<namespace>/<service>` to its catalog name, such as `prod_api`. */
 async function qualified(agent: AgentApi, given: Intention): Promise<Intention> {
   const doing = `Error creating intention "${formatIntention(given)}"`
   const names = [given.SourceName, given.DestinationName]
@@ -108,7 +108,7 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
 export const command: Command = {
   name: 'intention create',
   usage: 'SOURCE DESTINATION',
-  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" those of a namespace. With -file, reads the intentions from files.',
+  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. With -file, reads the intentions from files.',
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,

@@ -43,7 +43,10 @@ export async function requireSourceDatacenterSupport(
 
 type Named = Pick<CommandContext, 'args' | 'flags'>
 
-/** Returns the command's arguments with `<namespace>/<service>` translated. @throws REQUEST_FAILED */
+/**
+ * Returns the command's arguments with each `<namespace>/<service>` converted to its catalog name, such as `prod_api`.
+ * @throws REQUEST_FAILED
+ */
 export async function withQualifiedNames(agent: AgentApi, doing: string, { args, flags }: Named): Promise<Named> {
   return { flags, args: args.length === 2 ? await serviceArguments(agent, doing, args) : args }
 }
@@ -69,7 +72,10 @@ export function intentionLocation({ args, flags }: Named): { readonly path: stri
   return { path: EXACT_INTENTION_PATH, query: intentionQuery({ args, flags }) }
 }
 
-/** Reads the intention that the arguments identify. @throws REQUEST_FAILED, also if it does not exist */
+/**
+ * Reads the intention that the arguments identify.
+ * @throws REQUEST_FAILED if the request fails or the intention does not exist
+ */
 export async function findIntention(agent: AgentApi, doing: string, named: Named): Promise<Intention> {
   const { path, query } = intentionLocation(named)
   const found = await agent.get(doing, { path, kind: MaybeIntention }, query)

@@ -19,7 +19,10 @@ import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
 import { readTraffic } from '../traffic/source.ts'
 
-/** What `-dump-inputs` prints. With `-context`, the command reads this from a server pod, which may be another release. */
+/**
+ * The input data of `hanse intention suggest`, in the format that `-dump-inputs` prints. With `-context`, the CLI gets
+ * this data by running `-dump-inputs` in a server pod, which may run a different Hanse version.
+ */
 export const SuggestInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
   Intentions: listOf(ServiceIntentions),
@@ -29,7 +32,7 @@ export const SuggestInputs = struct('SuggestInputs', {
   Routes: listOf(struct('DatacenterRoutes', { Datacenter: string, Routes: listOf(KubernetesRoute) })),
   /** The Kubernetes Services of the local datacenter. */
   Services: listOf(KubernetesService),
-  /** What could not be read. */
+  /** Warnings about inputs that could not be read, or were filtered by ACLs. */
   Warnings: listOf(string),
 })
 export type SuggestInputs = ReturnType<typeof SuggestInputs.of>
@@ -40,7 +43,7 @@ const GATEWAY_API = {
 }
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
 
-/** @throws REQUEST_FAILED */
+/** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
 export async function readInputs(agent: AgentApi, window: string): Promise<SuggestInputs> {
   const Warnings: string[] = []
   const entries = async <T>(kind: string, schema: ApiResource<T>['kind']) => {
@@ -48,7 +51,7 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
     const { value, isFiltered } = await agent.getFiltered(`Error listing ${kind} entries`, resource)
     const effect =
       kind === 'service-intentions'
-        ? 'the output may replace sources that it does not list'
+        ? 'applying the output may overwrite intentions that are hidden from the token'
         : 'intentions for routed calls may be missing'
     if (isFiltered) Warnings.push(`the token may not read all ${kind} entries, so ${effect}`)
     return value
@@ -58,7 +61,8 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
     return []
   }
   const Traffic = await readTraffic(agent, { window })
-  // A datacenter without calls now may have some in the saved traffic.
+  // Fetch the routes of every datacenter that responded, even if it has no current traffic, because the -include files
+  // may contain calls from that datacenter.
   const routes = (Traffic.Datacenters ?? [])
     .filter(({ Status }) => ['ok', 'partial'].includes(Status))
     .map(({ Datacenter }) =>
@@ -79,7 +83,8 @@ export async function readInputs(agent: AgentApi, window: string): Promise<Sugge
 
 /** Reads the saved output of `hanse traffic -format=json`, with or without `-watch`. @throws FILE_UNREADABLE */
 export function readSavedTraffic(path: string): readonly TrafficSummary[] {
-  // Each summary starts in the first column, and nothing else does.
+  // The file may contain several JSON summaries. Only the start of a summary has "{" in the first column, so split
+  // there.
   const texts = readTextFile(path)
     .trim()
     .split(/\n(?=\{)/)

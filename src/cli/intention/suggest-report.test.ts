@@ -1,5 +1,5 @@
 /**
- * What `hanse intention suggest` says about the observed period and about calls that it did not observe.
+ * Tests what `hanse intention suggest` reports about the observed period and about calls that it did not observe.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

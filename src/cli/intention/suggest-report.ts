@@ -6,7 +6,7 @@ import type { IntentionSuggestion, NeededCall, SuggestedSource } from '#mesh'
 import { columns } from '../columns.ts'
 import { coverageGaps, displayName, lateStarts, lateStartText, periodText } from '../traffic/text.ts'
 
-/** Periods that are closer than a proxy's report interval count as one. */
+/** Two observation periods are merged if the gap between them is at most this long (one proxy reporting interval). */
 const MAX_GAP_MS = 5_000
 
 export interface Period {
@@ -14,7 +14,10 @@ export interface Period {
   readonly EndMs: number
 }
 
-/** Returns the periods in which all datacenters that responded were collecting, merged and in order. */
+/**
+ * Returns the time ranges that the traffic summaries cover, merged and sorted. A range starts only once every
+ * responding datacenter was collecting traffic data.
+ */
 export function observedPeriods(summaries: readonly TrafficSummary[]): readonly Period[] {
   const periods = summaries.map(({ StartMs, EndMs, Datacenters }) => {
     const since = (Datacenters ?? []).map(({ SinceMs }) => SinceMs)
@@ -29,7 +32,10 @@ export function observedPeriods(summaries: readonly TrafficSummary[]): readonly 
   return merged
 }
 
-/** Lists the reasons why a call that works now may fail after the switch, or a denied one may succeed. */
+/**
+ * Returns warnings about applying the suggestions and switching to default-deny: calls that work now but may fail, and
+ * calls that are denied now but may be allowed.
+ */
 export function trafficWarnings(
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   { jwtChanges, widened }: IntentionSuggestion,
@@ -52,13 +58,13 @@ export function trafficWarnings(
     ),
     ...jwtChanges.map(
       ({ caller, destination }) =>
-        `check the JWT requirement for calls from ${displayName(caller.name)} to ${displayName(destination)}: the suggested source has that of its own entry, not the one that applies now`,
+        `check the JWT requirement for calls from ${displayName(caller.name)} to ${displayName(destination)}: the suggested source inherits the requirement of its own config entry, which differs from the requirement that applies now`,
     ),
   ]
   return [...new Set(warnings)]
 }
 
-/** Says why a source is suggested, and what it allows beyond the observed calls. */
+/** Explains why an intention source is suggested, and what the source allows beyond the observed calls. */
 export function reasonOf({ source, call }: SuggestedSource): string {
   const [observed, destination] = [call.observed, call.destination].map(displayName)
   const reason = {
@@ -84,14 +90,17 @@ function section(title: string, titles: readonly string[], rows: readonly (reado
   return rows.length === 0 ? [] : [[title, ...lines.map((line) => `  ${line}`)].join('\n')]
 }
 
-/** Envoy cannot close only the connections of the callers that a TCP service loses (xds/revocation/tcp-close.ts). */
+/**
+ * Lists the TCP services whose open connections will be closed by the switch to default-deny. When any caller loses
+ * access to a TCP service, Envoy must close the connections of all callers (xds/revocation/tcp-close.ts).
+ */
 function closingNote(summaries: readonly TrafficSummary[]): string[] {
   const names = summaries
     .flatMap(({ Edges }) => Edges ?? [])
     .filter(({ Figures }) => Figures.Requests === 0 && Figures.Connections + Figures.OpenConnections > 0)
     .map(({ Destination }) => [displayName(Destination)])
   const title =
-    'Unless proxy-defaults sets graceful_default_deny, the switch makes Envoy close the open connections of these TCP services:'
+    'Unless proxy-defaults sets graceful_default_deny, switching to default-deny makes Envoy close the open connections of these TCP services:'
   return section(title, ['Destination'], names.sort())
 }
 

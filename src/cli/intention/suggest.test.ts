@@ -52,7 +52,8 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(stderr, /close the open connections of these TCP services.*\n.*\n +db\n\n/)
   assert.match(stderr, /afterwards, delete the intention from \* to \*\.\n/)
 
-  // With -context, the command reads this from a server pod. The entries have hashes of 64 bits.
+  // With -context, the CLI parses the -dump-inputs output of a server pod. Check that the output parses, including the
+  // config entries' 64-bit hashes.
   const dumped = SuggestInputs.fromJson(parseGoJson((await succeed('intention suggest -dump-inputs')).stdout), '', {
     unknownKeys: 'refuse',
   })

@@ -22,7 +22,7 @@ interface Output {
 const localDatacenter = ({ Traffic }: SuggestInputs): string =>
   Traffic.Datacenters?.find(({ IsLocal }) => IsLocal)?.Datacenter ?? ''
 
-/** Returns an entry as `hanse config write` takes it, without the fields that the servers fill in. */
+/** Returns an entry in the input format of `hanse config write`, without the fields that the servers fill in. */
 function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedEntry): unknown {
   const json = ServiceIntentions.toJson(ServiceIntentions.of({ Name, Sources, JWT, Meta }))
   const without = (value: unknown, keys: RegExp) =>
@@ -40,7 +40,7 @@ async function asEntries({ entries }: IntentionSuggestion, inputs: SuggestInputs
   const lines: string[] = []
   const warnings: string[] = []
   for (const each of entries) {
-    // The controller would undo the write.
+    // Omit entries that a Kubernetes resource manages, because the controller would revert a `hanse config write`.
     const owner = managingDatacenter(each.before, localDatacenter(inputs))
     if (owner === undefined) lines.push(JSON.stringify(entryJson(each)))
     else
@@ -80,9 +80,10 @@ const changeJson = (change: SuggestedSource) => ({
 
 export const command: Command = {
   name: 'intention suggest',
-  help: `Prints the intentions that keep the observed calls working once the default is deny and no intention allows * to call *.
-Existing sources are kept, and denied calls are not suggested. Standard error gets a report: the observed period, the reason for each
-suggestion, the intentions that no call used, and warnings about calls that could not be observed. The command changes nothing.`,
+  help: `Prints the intentions needed to keep the observed calls working after you switch to default-deny and delete any allow-all (*
+to *) intention. Existing sources are kept, and denied calls are not suggested. Standard error gets a report: the observed
+period, the reason for each suggestion, the intentions that no call used, and warnings about calls that could not be
+observed. The command changes nothing.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
     ...SOURCE_FLAGS,
@@ -94,7 +95,7 @@ suggestion, the intentions that no call used, and warnings about calls that coul
     },
     'observed-only': {
       kind: 'bool',
-      help: 'Omit the intentions that routers, splitters, resolvers and Gateway API routes imply',
+      help: 'Omit intentions that are only inferred from routers, splitters, resolvers and Gateway API routes',
     },
     format: {
       kind: 'string',

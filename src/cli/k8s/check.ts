@@ -7,9 +7,10 @@ import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
-  help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether the pod's Envoy is connected to a server, accepts
-its xDS configuration, and matches the sidecar that would be injected into new pods. Also finds pods that are stuck in Init, pods that
-should have a sidecar but have none, pods that still have a flat name, and service names that several namespaces share. Suggests a fix for each problem.`,
+  help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether the pod's Envoy is connected to a server,
+accepts its xDS configuration, and matches the sidecar that would be injected into new pods. Also finds pods that are stuck
+in Init, pods that should have a sidecar but have none, pods whose service name does not include their namespace yet, and
+service names that several namespaces share. Suggests a fix for each problem.`,
   exits: { 1: 'a problem was found' },
   flags: {
     ...CLUSTER_FLAGS,

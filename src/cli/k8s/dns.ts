@@ -6,10 +6,11 @@ import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s dns',
-  help: `Configures the cluster's DNS (CoreDNS or kube-dns, and NodeLocal DNSCache) to forward queries for names such as api.virtual.dc2.consul to the datacenter's
-Hanse servers, and with Multi-Cluster Services also those for clusterset.local. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The command
-fails if another server block in the Corefile already handles the domain, or if NodeLocal DNSCache needs a rule that cannot be added safely.
-To revert the change, run \`hanse k8s uninstall\`.`,
+  help: `Configures the cluster's DNS (CoreDNS or kube-dns, and NodeLocal DNSCache) to forward queries for names such as
+api.virtual.dc2.consul to the datacenter's Hanse servers. With Multi-Cluster Services, queries for clusterset.local are
+forwarded too. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The
+command fails if another server block in the Corefile already handles the domain, or if NodeLocal DNSCache needs a rule that
+cannot be added safely. To revert the change, run \`hanse k8s uninstall\`.`,
   flags: CLUSTER_FLAGS,
   async run(context) {
     const { configureClusterDns: forwardNames } = await import('#kubernetes')

@@ -41,11 +41,11 @@ secondary adopts the primary's CA and gossip key.`,
     'secondary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the secondary' },
     'enable-namespaces': {
       kind: 'bool',
-      help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Rejected if injected pods run without it",
+      help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Fails if injected pods are already running without this setting",
     },
     invite: {
       kind: 'bool',
-      help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Converts an existing secondary",
+      help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Also converts a secondary that joined with the federation secret",
     },
     'config-write': {
       kind: 'list',

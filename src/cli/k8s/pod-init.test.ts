@@ -157,7 +157,7 @@ test('when the pod gets a new network namespace, its files are replaced and the 
 test('pod-init succeeds without changes if the rules of an earlier run make the servers unreachable', async (context) => {
   const { prepare, timesRedirected } = await transparentPod(context)
   assert.equal(await prepare(), 0)
-  // The rules would redirect a connection to the servers to this address.
+  // Simulate installed redirection rules by using the proxy's outbound port as the server address.
   assert.equal(await prepare('127.0.0.1:15001'), 0)
   assert.equal(timesRedirected(), 1)
 })

@@ -38,7 +38,7 @@ import { watchedSecret } from './token-watch.ts'
 const RETRY = { minMs: 100, maxMs: 2_000 }
 /** Mode of the generated files. They contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
-/** Readiness and admin ports of the pod's first Envoy. Each further Envoy uses the next port. */
+/** Readiness and admin ports of the pod's first Envoy. Each additional Envoy uses the next port. */
 const FIRST_READY_PORT = 20_600
 const FIRST_ADMIN_PORT = 19_000
 
@@ -58,7 +58,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     services: { kind: 'number', value: 'count', help: 'Number of services in the pod (default: 1)' },
     namespaced: {
       kind: 'bool',
-      help: 'The pod’s services have qualified names, so its token is bound to the pod and not to the ServiceAccount’s name',
+      help: 'Service names include the namespace; bind the ACL token to the pod instead of to the ServiceAccount name',
     },
     folder: { kind: 'string', value: 'folder', help: 'Directory for the Envoy bootstrap files (required)' },
     'http-addr': { kind: 'string', value: 'address', help: 'Address of the servers’ HTTP API (required)' },
@@ -77,7 +77,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     'inotify-instances': {
       kind: 'number',
       value: 'count',
-      help: 'Limit of inotify instances per user, which decides whether Envoy watches the ServiceAccount token (default: the node’s limit)',
+      help: 'Per-user inotify instance limit to assume. Envoy watches the ServiceAccount token file only if the limit is at least 1024 (default: the node’s limit)',
     },
     'proxy-uid': {
       kind: 'string',
@@ -134,8 +134,8 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       context.print('The pod is already initialized')
       return 0
     }
-    // Retry, because a failed init container would fail a Job permanently. Retry all steps together, because the pod's
-    // service name can change and its token can be lost while it waits.
+    // Retry, because a failed init container would fail a Job permanently. Retry all steps together, because between
+    // attempts the pod's service name can change and its ACL token can become invalid.
     const { token, proxyId } = await retryUntilSuccess(context, () => writeBootstraps(context, http, logins, node))
     const client = new HttpClient(withToken(http, token))
     try {
@@ -173,7 +173,8 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   const { flags } = context
   const token = await logins.own()
   const { proxies, additional } = await waitForProxies(withToken(http, token), node, context)
-  // Envoy would start without the services that its token cannot act as.
+  // Check that the token is authorized for each additional service of the pod. Without this check, Envoy would start
+  // but would not serve the unauthorized services.
   for (const proxy of additional) await logins.of(proxy.Proxy.DestinationServiceName)
   for (const [index, proxy] of proxies.entries()) {
     const service = proxy.Proxy.DestinationServiceName
@@ -187,7 +188,10 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   return { token, proxyId: proxies[0]?.ID ?? '' }
 }
 
-/** Writes the file with which an Envoy watches its ServiceAccount token, if it can, and adds the file to the login. */
+/**
+ * Writes the Envoy secret file that makes Envoy watch its ServiceAccount token, and returns `login` with the file's
+ * path. Returns `login` unchanged if Envoy cannot watch the token.
+ */
 async function withSecretFile(context: CommandContext, login: ProxyLogin | undefined, index: number) {
   const secret = login && (await watchedSecret(context, login))
   if (login === undefined || secret === undefined) return login
@@ -216,7 +220,7 @@ async function fetchBootstrap(
   const { adminSocket, envoyBootstrap, prometheusSettings } = await import('../connect/envoy-run.ts')
   const socket = flags.bool('gateway') ? adminSocket(flags) : undefined
   const { service, ...prometheus } = prometheusSettings(flags)
-  // The application may listen only on the pod's IP.
+  // Use the pod IP as a fallback for scraping the application's metrics, in case it does not listen on loopback.
   const hasFallback = service?.at.host === '127.0.0.1' && isIP(proxy.Address) !== 0
   const client = new HttpClient(http)
   try {
@@ -246,8 +250,8 @@ function write(path: string, text: string): void {
 
 /**
  * Checks whether an earlier run of this init container has already installed the redirection rules in this network
- * namespace. If so, the current run must not repeat any step, because the current run's requests would be redirected to
- * Envoy, and Envoy starts only after this container exits.
+ * namespace. If so, this run must skip all steps: its requests would be redirected to Envoy, which starts only after
+ * this container exits.
  */
 async function isInitialized(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context

@@ -1,9 +1,10 @@
 /**
  * Obtains the ACL tokens for a pod's Envoy proxies by logging in with ServiceAccount tokens.
  *
- * With qualified names, one login covers all services that the controller registers for the pod. With flat names, a
- * login covers the service with the same name as the ServiceAccount. Kubernetes mounts the token of the pod's own
- * ServiceAccount. Tokens for additional services come from Secrets that the user creates.
+ * If service names include the namespace (qualified names), one login covers all services that the controller registers
+ * for the pod. If they do not (flat names), a login covers only the service with the same name as the ServiceAccount.
+ * Kubernetes mounts the token of the pod's own ServiceAccount. Tokens for additional services come from Secrets that
+ * the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { type Clock, messageOf } from '#base'
@@ -17,8 +18,8 @@ const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
 }
 
 /**
- * Minimum age of a token that is replaced because it lacks a permission. A token keeps the grants of its login, so only
- * a new login picks up a corrected binding rule or ServiceAccount annotation.
+ * If an ACL token lacks a required permission, the pod logs in again once the token is this old. Binding rules are
+ * evaluated at login, so only a new login picks up a corrected binding rule or ServiceAccount annotation.
  */
 const REPLACE_AFTER_MS = 10_000
 
@@ -28,7 +29,7 @@ export interface PodLoginOptions {
   readonly method: string
   /** Pod metadata that the servers store with each ACL token. */
   readonly meta: Readonly<Record<string, string>>
-  /** Whether the pod's services have qualified names. */
+  /** Whether the pod's service names include the namespace, as in `prod_api`. */
   readonly isNamespaced: boolean
   /** Path of the token file for the ServiceAccount that the pod runs as. */
   readonly file: string
@@ -41,10 +42,10 @@ export interface PodLoginOptions {
   readonly clock: Clock
 }
 
-/** Logs in with each ServiceAccount token file, and keeps the resulting ACL token for as long as it works. */
+/** Logs in with each ServiceAccount token file, and caches the resulting ACL token while it is valid. */
 export class PodLogins {
   readonly #options: PodLoginOptions
-  /** The ACL token from the login with each file. */
+  /** Cached ACL tokens, keyed by the path of the ServiceAccount token file. */
   readonly #tokens = new Map<string, { readonly secret: string; readonly sinceMs: number }>()
 
   constructor(options: PodLoginOptions) {
@@ -56,7 +57,10 @@ export class PodLogins {
     return this.#login(this.#options.file)
   }
 
-  /** Describes the login for a service, so that the servers can repeat it. Undefined if ACLs are disabled. */
+  /**
+   * Returns a service's login parameters for the Envoy bootstrap, so that the servers can log in again on Envoy's
+   * behalf. Undefined if ACLs are disabled.
+   */
   describe(service: string) {
     const { method } = this.#options
     return method === '' ? undefined : { method, meta: this.#meta, bearerTokenFile: this.#fileOf(service) }
@@ -102,7 +106,7 @@ export class PodLogins {
     const { SecretID } = await this.#withClient(async (client) =>
       client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
     ).catch((error: unknown) => {
-      // The servers give a reason for every other refusal.
+      // A bare "Permission denied" means that no binding rule matched. All other login errors include a reason.
       if (!messageOf(error).endsWith('403 (Permission denied)')) throw error
       throw cliError('POD_LOGIN_DENIED', { method, isNamespaced })
     })
@@ -110,7 +114,7 @@ export class PodLogins {
     return SecretID
   }
 
-  /** Whether the servers no longer know a token, because it was deleted or their data was replaced. */
+  /** Whether an ACL token no longer exists, because the token was deleted or the servers' data was replaced. */
   async #isLost(token: string): Promise<boolean> {
     const { status, body } = await this.#withClient((client) => client.request('GET', OWN_TOKEN.path, { token }))
     return status === 403 && body.toString('utf8').includes('ACL not found')

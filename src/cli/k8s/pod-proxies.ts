@@ -1,5 +1,5 @@
 /**
- * Waits for the controller to register a pod's proxies, and selects those that get an Envoy.
+ * Waits for the controller to register a pod's proxies, and determines which registrations need their own Envoy.
  */
 import { systemClock } from '#base'
 import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
@@ -23,9 +23,9 @@ const servicesOf = (node: string): ApiResource<{ readonly Services: readonly Reg
 
 /** The proxy registrations of a pod. */
 export interface PodProxies {
-  /** One for each Envoy, in the order of the pod's sidecar containers. */
+  /** The primary registration of each Envoy, in the order of the pod's sidecar containers. */
   readonly proxies: readonly RegisteredProxy[]
-  /** The further registrations that the Envoy of a namespaced pod serves. */
+  /** Registrations that share the Envoy of a primary registration. Used only if service names include the namespace. */
   readonly additional: readonly RegisteredProxy[]
 }
 
@@ -67,7 +67,8 @@ export async function waitForProxies(
 }
 
 /**
- * Selects the primary registrations, which are those that no other registration lists as additional.
+ * Splits a pod's proxy registrations into primary ones (one per Envoy) and additional ones. A registration is
+ * additional if its ID is listed in another registration's `Proxy.Config`.
  *
  * @param count - the number of the pod's Envoys
  * @param listKey - the `Proxy.Config` key with the IDs of the additional registrations
@@ -79,7 +80,7 @@ function select(all: readonly RegisteredProxy[], count: number, listKey: string)
   // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
   // containers expect their readiness and admin ports in the same order.
   const proxies = all.filter(({ ID }) => !listed.has(ID)).toSorted((a, b) => a.Port - b.Port)
-  // Two primaries on one port mean that the controller is still changing the pod's registrations.
+  // If two primary registrations have the same port, the controller is still changing the pod's registrations.
   const hasSharedPort = new Set(proxies.map(({ Port }) => Port)).size < proxies.length
   const isComplete = proxies.length >= count && additional.length === listed.size && !hasSharedPort
   return isComplete ? { proxies, additional } : undefined

@@ -1,5 +1,6 @@
 /**
- * Decides whether a pod's Envoy watches its ServiceAccount token or reads it with Lua (xds/bootstrap/login.ts).
+ * Decides how a pod's Envoy gets the current ServiceAccount token: by watching the token file with inotify, or by
+ * reading the file from a Lua filter (xds/bootstrap/login.ts).
  */
 import { readFileSync } from 'node:fs'
 import type { ProxyLogin } from '#xds'
@@ -7,12 +8,16 @@ import type { CommandContext } from '../command.ts'
 
 const INOTIFY_LIMIT_FILE = '/proc/sys/fs/inotify/max_user_instances'
 /**
- * The limit is per user, and all sidecars of a node run as one user. With two instances each, this is enough for 512
- * Envoys. With Linux's default of 128, the 65th Envoy would abort at start, which is worse than a crash at exit.
+ * The lowest `fs.inotify.max_user_instances` at which Envoy watches the token file. All sidecars on a node run as the
+ * same user and need two inotify instances each, so this limit allows 512 Envoys. With Linux's default of 128, the 65th
+ * Envoy would abort at startup. The Lua fallback is then safer, although it makes Envoy crash at exit.
  */
 const MIN_INOTIFY_INSTANCES = 1_024
 
-/** Returns the contents of the login's `secretFile`; undefined if Envoy must not watch the token. */
+/**
+ * Returns the JSON of the Envoy secret that makes Envoy watch the ServiceAccount token file. Returns undefined if Envoy
+ * must read the token with Lua instead.
+ */
 export async function watchedSecret(
   { flags, warn }: Pick<CommandContext, 'flags' | 'warn'>,
   login: ProxyLogin,
@@ -32,7 +37,7 @@ function inotifyLimit(): number {
   try {
     return Number(readFileSync(INOTIFY_LIMIT_FILE, 'utf8'))
   } catch {
-    // A sandboxed runtime may hide the file.
+    // A sandboxed container runtime may hide this /proc file. Assume that the limit is too low.
     return 0
   }
 }

@@ -7,8 +7,8 @@ import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s uninstall',
-  help: `Names the injected pods and the secondary datacenters that depend on the Helm release. If there are any and the command runs in a
-terminal, asks before it changes anything. Then uninstalls the release and lists the resources that remain.`,
+  help: `Lists the injected pods and the secondary datacenters that depend on the Helm release. If there are any and the command runs
+in a terminal, asks for confirmation first. Then uninstalls the release and lists the resources that remain.`,
   flags: {
     ...CLUSTER_FLAGS,
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },

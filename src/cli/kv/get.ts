@@ -20,7 +20,7 @@ async function printKeys(agent: AgentApi, key: string, query: Query, context: Co
   return 0
 }
 
-/** Returns bytes, not text, because a value may be binary. */
+/** Returns the value to print, optionally in base64. The result is a Buffer, because a value may be binary. */
 function shownValue({ Value }: DirEntry, base64: boolean): Buffer {
   const bytes = Value ?? NO_BYTES
   return base64 ? Buffer.from(bytes.toString('base64')) : bytes

@@ -77,7 +77,7 @@ export class LockSession {
     return new LockSession(client, ID)
   }
 
-  /** Aborted, with the reason, when the session has expired, or may have expired because renewals failed. */
+  /** A signal that aborts when the session has expired, or may have expired because renewals failed. */
   get expired(): AbortSignal {
     return this.#expired.signal
   }

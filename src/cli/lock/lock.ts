@@ -24,7 +24,7 @@ interface LockRequest {
   readonly name: string
 }
 
-/** @throws ARGUMENTS, FLAG_VALUE */
+/** Parses and validates the arguments and flags of `hanse lock`. @throws ARGUMENTS, FLAG_VALUE */
 function parseLockRequest({ flags, args: [prefix = '', ...words] }: CommandContext): LockRequest {
   const key = keyOf(prefix).replace(/\/+$/, '')
   if (key === '') throw cliError('ARGUMENTS', { message: 'The lock prefix must not be empty' })

@@ -9,7 +9,7 @@ import { cliError } from '../errors.ts'
 
 type Definition = Readonly<Record<string, unknown>>
 
-/** @throws FLAG_VALUE */
+/** Parses the -tagged-address flags. @throws FLAG_VALUE */
 function taggedAddresses(flags: Flags): Definition {
   const entries = flags.pairs('tagged-address').map(([tag, value]) => {
     const parsed = parseHostPort(value, 0)

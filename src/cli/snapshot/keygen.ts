@@ -13,7 +13,7 @@ export const command: Command = {
   usage: 'KEY-FILE',
   help: [
     'Creates a key pair for scheduled backups. Writes the private key to a new file, and prints the public key for the',
-    'setting "backup.recipients". Keep the file away from the servers: without it, no backup can be decrypted.',
+    'setting "backup.recipients". Store the file safely and not on the servers: you need it to decrypt any backup.',
   ].join('\n'),
   args: [1, 1],
   flags: {},

@@ -1,5 +1,6 @@
 /**
- * Where the traffic commands get their data: from an agent's HTTP API or, with `-context`, from a server pod.
+ * Fetches the data for `hanse traffic` and `hanse intention suggest`, from an agent's HTTP API or, with `-context`,
+ * from a server pod.
  */
 import { HanseError } from '#base'
 import { type Query, TRAFFIC } from '#client'
@@ -26,7 +27,7 @@ export const SOURCE_FLAGS: FlagSpecs = {
 
 export const releaseNamespaceOf = (flags: Flags): string => flags.string('release-namespace') || 'consul'
 
-/** Returns the `window` parameter. @throws FLAG_VALUE */
+/** Converts the -window flag to the `window` query parameter, such as "60s". @throws FLAG_VALUE */
 export function windowOf(flags: Flags, fallback: string): string {
   const windowMs = flags.durationMs('window')
   if (windowMs === undefined) return fallback
@@ -38,24 +39,31 @@ export function windowOf(flags: Flags, fallback: string): string {
   })
 }
 
-/** Returns kubectl for the cluster that `-context` selects, or undefined without that flag. @throws ARGUMENTS */
+/**
+ * Returns the kubectl wrapper for the cluster that `-context` selects, or undefined without that flag.
+ * @throws ARGUMENTS
+ */
 export async function selectedCluster({ flags, signal }: CommandContext): Promise<ClusterTools | undefined> {
   if (!flags.has('context')) return undefined
-  // The command in the pod uses the management token, so it must not look as if another token limited the result.
+  // Reject client flags such as -token instead of ignoring them. With -context, the query runs in a server pod with the
+  // management token, and the user might wrongly assume that -token restricted the result.
   const ignored = Object.keys(CLIENT_FLAGS).find((name) => flags.has(name))
   if (ignored !== undefined) throw cliError('ARGUMENTS', { message: `-context cannot be combined with -${ignored}` })
   const { ClusterTools: Tools } = await import('#kubernetes')
   return new Tools({ context: flags.string('context') || undefined, namespace: releaseNamespaceOf(flags), signal })
 }
 
-/** Like `withAgent()`, but `-datacenter` stays a filter and does not forward the request. */
+/**
+ * Like `withAgent()`, but never forwards requests to another datacenter. In the traffic commands, `-datacenter` only
+ * filters the results.
+ */
 export function withLocalAgent(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
   const given = Object.keys(CLIENT_FLAGS).filter((name) => context.flags.has(name))
   const flags = new Flags(new Map(given.map((name) => [name, context.flags.list(name)])))
   return withAgent({ ...context, flags }, run)
 }
 
-/** @throws REQUEST_FAILED */
+/** Fetches the traffic summary from the agent. @throws REQUEST_FAILED */
 export function readTraffic(agent: AgentApi, query: Query): Promise<TrafficSummary> {
   const doing = 'Error querying traffic'
   return agent.get(doing, TRAFFIC, query).catch((error: unknown) => {

@@ -1,5 +1,5 @@
 /**
- * Renders observed traffic as tables, and says which traffic is missing.
+ * Renders observed traffic as tables, with notes about gaps in the data.
  */
 import { splitQualifiedName } from '#base'
 import type { TrafficCoverage, TrafficFigures, TrafficSummary } from '#codec'
@@ -11,7 +11,7 @@ const MAX_NAMES_SHOWN = 20
 const FIGURE_TITLES = ['Req/s', 'Success', 'P50', 'P95', 'P99', 'Denied', 'Open', 'Failed', 'Sent/s', 'Received/s']
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB']
 
-/** Spells a qualified name as the commands accept it: `shop/api`. */
+/** Formats a qualified service name in the CLI's syntax: `shop_api` becomes `shop/api`. */
 export function displayName(qualified: string): string {
   const { namespace, name } = splitQualifiedName(qualified)
   return name === qualified ? name : `${namespace}/${name}`
@@ -35,7 +35,7 @@ function bytesText(bytes: number): string {
   return `${threeDigits(bytes / 1_000 ** unit)}${BYTE_UNITS[unit]}`
 }
 
-/** Rounds down, so that 100% means that no request failed. */
+/** Formats a success rate as a percentage. Rounds down, so that 100% means that no request failed. */
 const successText = (rate: number | null): string =>
   rate === null ? EMPTY_CELL : `${Math.floor(rate * 10_000 + 1e-6) / 100}%`
 
@@ -50,7 +50,7 @@ function figureCells(figures: TrafficFigures): readonly string[] {
   ]
 }
 
-/** Says why a datacenter's calls are missing, completely or in part. */
+/** Returns notes that explain why some or all of a datacenter's traffic data is missing. */
 function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
   const silent = (SilentServices ?? []).map(displayName)
   const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
@@ -66,7 +66,7 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
   ].map((text) => `${Datacenter}: ${text}`)
 }
 
-/** Says which calls are missing from a summary, and why. */
+/** Returns notes that explain which calls are missing from a traffic summary, and why. */
 export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
   const all = Datacenters ?? []
   const filtered = all.filter(({ IsFiltered }) => IsFiltered).map(({ Datacenter }) => Datacenter)
@@ -79,10 +79,16 @@ export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
   ]
 }
 
-/** A datacenter in which a server began to collect during an observed period. */
+/**
+ * A datacenter whose data covers only part of the queried period, because one of its servers did not start collecting
+ * traffic data until `SinceMs`.
+ */
 export type LateStart = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
 
-/** Lists each start once, although overlapping periods repeat it. */
+/**
+ * Lists the datacenters that started collecting traffic data partway through a summary's period. Removes the duplicates
+ * that overlapping summaries produce.
+ */
 export function lateStarts(summaries: readonly TrafficSummary[]): LateStart[] {
   const starts = summaries.flatMap(({ Datacenters, StartMs }) =>
     (Datacenters ?? [])
@@ -116,7 +122,7 @@ export function trafficText(summary: TrafficSummary, view: 'services' | 'edges')
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
   rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
   const period = periodText(StartMs, EndMs)
-  // A filter may select services that only make calls.
+  // The services table can be empty although there are edges, if the selected services make calls but receive none.
   const empty =
     (summary.Edges ?? []).length === 0
       ? `No calls from ${period}.`

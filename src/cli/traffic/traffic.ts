@@ -1,5 +1,6 @@
 /**
- * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, by service or by edge.
+ * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, grouped by service or by edge (a
+ * pair of caller and callee).
  */
 import { escapeControlCharacters, foldCase, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
 import { goJson, TrafficSummary } from '#codec'
@@ -11,13 +12,16 @@ import { readTraffic, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } 
 import { trafficText } from './text.ts'
 
 const JSON_INDENT = '    '
-/** Proxies report at this interval. */
+/** Default refresh interval of -watch. Matches the interval at which proxies report traffic. */
 const DEFAULT_INTERVAL_MS = 5_000
 const MIN_INTERVAL_MS = 1_000
 const MAX_INTERVAL_MS = 3_600_000
 const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 
-/** Returns the route's parameters, which have the names of the flags. @throws ARGUMENTS, FLAG_VALUE */
+/**
+ * Builds the query parameters for the traffic API. Each parameter has the same name as its flag.
+ * @throws ARGUMENTS, FLAG_VALUE
+ */
 function queryOf(flags: Flags): Readonly<Record<string, string>> {
   const namespace = namespaceOf(flags)
   const given = flags.string('service') ?? ''
@@ -25,7 +29,7 @@ function queryOf(flags: Flags): Readonly<Record<string, string>> {
   const service = isNamespaceName(prefix)
     ? qualifiedName(prefix.toLowerCase(), name)
     : given && qualifiedName(namespace ?? '', given)
-  // A qualified name already selects its namespace.
+  // With -service, omit the namespace parameter, because the qualified service name already includes the namespace.
   const scope = service === '' ? { namespace } : { service }
   const query = { window: windowOf(flags, '1m'), ...scope, datacenter: flags.string('datacenter') }
   return Object.fromEntries(Object.entries(query).flatMap(([key, value]) => (value ? [[key, value]] : [])))
@@ -38,15 +42,20 @@ function intervalOf(flags: Flags): number {
   throw cliError('FLAG_VALUE', { flag: 'interval', value, wanted: 'a duration from 1s to 1h' })
 }
 
-/** A misspelled datacenter must not look like an idle one. @throws FLAG_VALUE */
+/**
+ * Rejects an unknown -datacenter value, so that a typo produces an error instead of an empty table.
+ * @throws FLAG_VALUE
+ */
 function withKnownDatacenter(summary: TrafficSummary, value: string | undefined): TrafficSummary {
   const known = (summary.Datacenters ?? []).map(({ Datacenter }) => Datacenter)
-  // Calls to a datacenter outlast its membership.
+  // Accept an unknown name if it matches any traffic: recorded calls remain after a datacenter leaves the federation.
   if (value === undefined || known.map(foldCase).includes(foldCase(value)) || summary.Edges?.length) return summary
   throw cliError('FLAG_VALUE', { flag: 'datacenter', value, wanted: `a known datacenter (${known.join(', ')})` })
 }
 
-/** Prints a result at each interval until Ctrl-C. Only a failure of the first query ends the command. */
+/**
+ * Prints a result at each interval until Ctrl-C. Throws if the first query fails. Later failures only print a warning.
+ */
 async function watch(
   { stdout, signal, warn }: CommandContext,
   intervalMs: number,
@@ -69,22 +78,34 @@ async function watch(
 
 export const command: Command = {
   name: 'traffic',
-  help: `Shows the calls that each service received in all datacenters: requests per second, the share that succeeded, latency
-percentiles, denied calls, open and failed connections, and bytes per second. Lines below the table name the datacenters and services
-whose calls are missing. A token sees only the services that it may read.`,
+  help: `Shows the calls that each service received in all datacenters: requests per second, success rate, latency percentiles, denied
+calls, open and failed connections, and bytes per second. Lines below the table name the datacenters and services whose calls
+are missing. A token sees only the services that it may read.`,
   flags: {
     ...SOURCE_FLAGS,
-    edges: { kind: 'bool', help: 'Show one row for each caller and callee' },
-    service: { kind: 'string', value: 'name', help: 'Show only this service, or the edges from and to it' },
-    namespace: { kind: 'string', value: 'name', help: 'Show only this namespace, or the edges from and to it' },
-    datacenter: { kind: 'string', value: 'name', help: 'Show only this datacenter, or the edges from and to it' },
+    edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
+    service: {
+      kind: 'string',
+      value: 'name',
+      help: 'Show only this service; with -edges, only its inbound and outbound calls',
+    },
+    namespace: {
+      kind: 'string',
+      value: 'name',
+      help: 'Show only this namespace; with -edges, only its inbound and outbound calls',
+    },
+    datacenter: {
+      kind: 'string',
+      value: 'name',
+      help: 'Show only this datacenter; with -edges, only its inbound and outbound calls',
+    },
     window: { kind: 'string', value: 'duration', help: 'Period to show, from 5s to 1h (default: 1m)' },
     watch: { kind: 'bool', help: 'Refresh until interrupted' },
     interval: { kind: 'string', value: 'duration', help: 'Time between the refreshes of -watch (default: 5s)' },
     format: {
       kind: 'string',
       value: 'pretty or json',
-      help: 'Output format (default: pretty). JSON has both services and edges, on one line per refresh with -watch',
+      help: 'Output format (default: pretty). JSON includes both services and edges. With -watch, each refresh is one JSON line',
     },
   },
   async run(context) {

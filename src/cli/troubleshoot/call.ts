@@ -39,9 +39,10 @@ export function prettyDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string 
 export const command: Command = {
   name: 'troubleshoot call',
   usage: 'SOURCE DESTINATION',
-  help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, sidecars, rejected xDS
-updates, certificates, config entries, intentions, mesh gateways and healthy instances. The first line of output states whether the call
-works or why it fails, followed by a suggested fix. Steps that need data that the token is not permitted to read are reported as unknown.`,
+  help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, sidecars, rejected
+xDS updates, certificates, config entries, intentions, mesh gateways and healthy instances. The first line of output states
+whether the call works or why it fails, followed by a suggested fix. A step is reported as unknown if the token lacks
+permission to check it.`,
   args: [2, 2],
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },

@@ -147,7 +147,9 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
   })
 }
 
-/** Returns the upstreams of a listener whose matcher maps each IP address, and its ports, to named filter chains. */
+/**
+ * Returns the upstreams of a listener that uses `filter_chain_matcher` to select filter chains by IP address and port.
+ */
 function matchedUpstreams(
   matcher: unknown,
   chains: readonly unknown[],

@@ -11,7 +11,7 @@ const MAX_PORT = 65_535
 /** A timeout is needed because a firewall that drops packets produces no connection error. */
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** @throws FLAG_VALUE */
+/** Parses a comma-separated list of ports. @throws FLAG_VALUE */
 function portsOf(text: string): readonly number[] {
   return text.split(',').map((word) => {
     const port = /^ *\d{1,5} *$/.test(word) ? Number(word) : 0

@@ -46,7 +46,8 @@ function findings(
     if (healthy === undefined) {
       return [{ isGood: false, text: `No cluster "${cluster}" for ${name} found`, remedy: TROUBLESHOOT_CALL_HINT }]
     }
-    // Such a cluster connects to the address that the application dialed, and has no list of endpoints.
+    // Skip the endpoint check for passthrough and pod clusters. They connect to the original destination address, so
+    // they have no endpoint list.
     if (/^(?:passthrough|pods_[^~]+)~/.test(cluster))
       return [{ isGood: true, text: `Cluster "${cluster}" for ${name} found` }]
     const found = healthy === 0 ? 'No healthy' : 'Healthy'
@@ -62,7 +63,7 @@ function findings(
   return [...own, { isGood: true, text: `Listener for ${name} found` }, ...clusters]
 }
 
-/** @throws ARGUMENTS */
+/** Returns the upstream ID or IP address from the flags. @throws ARGUMENTS unless exactly one is given */
 function upstreamIn(flags: Flags): { readonly id: string; readonly ip: string } {
   const [id = '', ip = ''] = [flags.string('upstream-envoy-id'), flags.string('upstream-ip')]
   if ((id === '') === (ip === '')) {

@@ -49,7 +49,8 @@ test('config explain lists the rules of routes, and troubleshoot follows the one
   assert.match(await call('/v22'), /no rule of HTTPRoute\/shop\/a matches GET \/v22/)
   assert.match(await call('/invalid'), /matches rule 2 of HTTPRoute\/shop\/a, which has an invalid backend/)
 
-  // Sidecars apply no routes to another datacenter, to a flat name's explicit upstream, or for a native application.
+  // Routes do not apply in three cases: a call to another datacenter, an explicit upstream whose service name has no
+  // namespace, and a connect-native caller.
   const register = (Service: object) => put('/v1/catalog/register', { Node: 'vm', Address: '127.0.0.1', Service })
   for (const [name, Datacenter] of Object.entries({ near: '', far: 'dc2' })) {
     const Upstreams = [{ DestinationName: 'api', Datacenter, LocalBindPort: 2 }]
