@@ -1,5 +1,5 @@
 /**
- * Sets up ACLs for a local federation, as an operator would with the commands in the guide.
+ * Sets up ACLs for a local federation, as an operator would with the commands in the federation guide.
  *
  * The default policy is deny. Each process has its own least-privilege token, in a file that only its owner can read. A
  * secondary creates its tokens using only the replication token from the federation secret. Every step is idempotent,

@@ -35,8 +35,8 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
     key: join(directory, 'server-key.pem'),
     secret: join(directory, 'federation-secret.yaml'),
     /**
-     * A marker file that exists while the temporary deny intention of the startup verification is in place. A later
-     * start that finds the file deletes that intention.
+     * A marker file that exists while the startup verification has a temporary deny intention in place. If the next
+     * `hanse up` finds this file, it deletes the leftover intention.
      */
     denial: join(directory, 'denied-by-verification'),
     /**

@@ -1,5 +1,5 @@
 /**
- * A small shop whose services call each other across two datacenters, so that a new federation has traffic to show.
+ * A demo web shop whose services call each other across two datacenters, so that a new federation has traffic to show.
  *
  * The applications and their built-in sidecars run in this process, because eight more processes would double the
  * federation's memory. They are registered, authorized and configured like any other service.
@@ -15,7 +15,7 @@ import type { DatacenterPlan, LocalPlan } from './plan.ts'
 const LOOPBACK = '127.0.0.1'
 const POLL_MS = 250
 
-/** `datacenter` is a position in the plan. */
+/** The shop's services, with their simulated latency and error rate. `datacenter` indexes `LocalPlan.datacenters`. */
 const SERVICES = {
   'shop-web': { datacenter: 0, latencyMs: 20, errorShare: 0 },
   'shop-orders': { datacenter: 0, latencyMs: 25, errorShare: 0 },
@@ -32,7 +32,7 @@ const CALLS: readonly { from: Name; to: Name; perSecond: number; action: 'allow'
   { from: 'shop-web', to: 'shop-payments', perSecond: 0.3, action: 'deny' },
 ]
 
-/** A local port that reaches an upstream, and how often to call it. */
+/** The local port of a sidecar's upstream listener, and the rate at which the demo sends requests to that port. */
 export interface DemoRoute {
   readonly port: number
   readonly perSecond: number
@@ -57,7 +57,7 @@ export class DemoShop {
     this.#signal = signal
   }
 
-  /** Starts the services, and resolves when all are healthy. @returns the calls to make */
+  /** Starts the services, and resolves when all are healthy. @returns the upstream ports to send demo traffic to */
   async start(): Promise<DemoRoute[]> {
     const names = Object.keys(SERVICES) as Name[]
     const ports = await freePorts(CALLS.length)
@@ -89,13 +89,16 @@ export class DemoShop {
   async #configure(Name: Name): Promise<void> {
     const datacenter = this.#datacenterOf(Name)
     await this.#put(datacenter, '/v1/config', { Kind: 'service-defaults', Name, Protocol: 'http' })
-    // With ACLs, a call is denied because it has no intention, as it would be in a real mesh.
+    // With ACLs enabled, create no deny intentions: the default-deny policy blocks those calls, as in a real mesh.
     const calls = CALLS.filter(({ to, action }) => to === Name && (action === 'allow' || !this.#plan.acls))
     const Sources = calls.map(({ from, action }) => ({ Name: from, Action: action }))
     if (Sources.length > 0) await this.#put(datacenter, '/v1/config', { Kind: 'service-intentions', Name, Sources })
   }
 
-  /** @param upstreamPorts - by position in CALLS */
+  /**
+   * Starts and registers a service and its sidecar.
+   * @param upstreamPorts - the local bind port for each entry of CALLS
+   */
   async #startService(Name: Name, upstreamPorts: readonly number[]): Promise<void> {
     const datacenter = this.#datacenterOf(Name)
     const [Port = 0, sidecarPort = 0] = await freePorts(2)
@@ -122,7 +125,8 @@ export class DemoShop {
 
   async #serve(name: Name, port: number): Promise<void> {
     const { latencyMs, errorShare } = SERVICES[name]
-    // Closing an idle connection could race with the next call, which would show as an error.
+    // Disable the keep-alive timeout. Closing an idle connection could race with the next call, which would show as an
+    // error.
     const server = createServer({ keepAliveTimeout: 0 }, (_, response) => {
       const status = systemRandom.float() < errorShare ? 500 : 200
       systemClock.after(latencyMs / 2 + randomMs(latencyMs / 2), () => response.writeHead(status).end(`${name}\n`))

@@ -9,7 +9,10 @@ import type { DatacenterPlan, LocalPlan } from './plan.ts'
 const CALL_TIMEOUT_MS = 3_000
 
 export interface DemoTrafficOptions {
-  /** Whether to add the shop. A federation that is kept must not be left with its services, tokens and intentions. */
+  /**
+   * Whether to run the demo shop. False with -data-dir, so that the shop's services, tokens and intentions are not
+   * persisted.
+   */
   readonly hasShop: boolean
   /** Returns a client with the management token. */
   readonly clientOf: (datacenter: DatacenterPlan) => HttpClient
@@ -35,7 +38,7 @@ export async function runDemoTraffic(
 async function keepCalling({ port, perSecond }: DemoRoute, signal: AbortSignal): Promise<void> {
   const client = new HttpClient({ address: `127.0.0.1:${port}` })
   while (!signal.aborted) {
-    // Failed calls are part of the demo: the sidecars count them.
+    // Ignore errors. Some demo calls fail on purpose, so that the traffic metrics include failures.
     await client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
     await sleep(systemClock, randomMs(1000 / perSecond), signal).catch(() => undefined)
   }

@@ -273,7 +273,8 @@ export class FederationRun {
 
   async #startDatacenter(plan: DatacenterPlan): Promise<void> {
     const { ports, name } = plan
-    // Start the demo service before registering it, because a failed health check is retried only after ten seconds.
+    // Start the demo service before registering it, so that its first health check passes. A failed check is retried
+    // only after ten seconds.
     this.#startDemo(plan)
     await this.#startServer(plan)
     for (const [position, server] of gatewayServersOf(plan).entries()) this.#startGateway(plan, server, position)

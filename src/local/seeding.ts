@@ -36,8 +36,8 @@ export function isDataDeleted(plan: DatacenterPlan): boolean {
  * deleted, returns none. Deleting only a secondary's data does not change the result, because the primary has all
  * tokens. The `seeded` marker files are never removed, because the old data might be restored later.
  *
- * @throws UP_PRIMARY_EMPTIED if the primary's data is gone but a secondary still has data, which that secondary would
- *   not discard
+ * @throws UP_PRIMARY_EMPTIED if the primary's data is gone but a secondary still has data. That secondary would refuse
+ *   to replicate from the empty primary.
  */
 export function seededDatacenters(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
   const [primary] = datacenters

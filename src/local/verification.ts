@@ -90,7 +90,7 @@ export async function verify(plan: LocalPlan, options: VerifyOptions): Promise<b
   return verified
 }
 
-/** Makes one call from the demo service of `at` to the next datacenter's demo service. */
+/** Makes one call from the demo service in the datacenter `at` to the next datacenter's demo service. */
 async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered: boolean; text: string }> {
   const client = new HttpClient({ address: `127.0.0.1:${at.ports.upstream}` })
   try {

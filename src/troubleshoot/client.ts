@@ -97,7 +97,7 @@ async function settle<T>(query: () => Promise<Fetched<T>>): Promise<Fetched<T>> 
   try {
     return await query()
   } catch (error) {
-    // An error that is not a HanseError is a bug, not a server's response.
+    // Failed queries throw a HanseError. Any other error is a bug, so rethrow it.
     if (!(error instanceof HanseError)) throw error
     return { error, isUnknownDatacenter: netError.is(error, 'NO_PATH_TO_DATACENTER') }
   }

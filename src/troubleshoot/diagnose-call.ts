@@ -1,6 +1,6 @@
 /**
  * Diagnoses a service-to-service call from the gathered facts: lists every hop in order, and reports the first broken
- * hop with its cause and fix. Pure.
+ * hop with its cause and fix. Performs no I/O.
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
@@ -31,8 +31,9 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
   const found = [...callerHops(facts), ...caHops(facts), ...routingHops(facts)]
   const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
-  // The proxy's config depends on all earlier hops, so the config is checked only if no earlier hop is broken.
-  // Proxies do not report the clusters of a route's backends.
+  // Check the proxy's config only if no earlier hop is broken, because the config depends on all of those hops. Also
+  // skip the check if a Gateway API route handles the call, because proxies do not report the clusters of route
+  // backends.
   const all = facts.routed || Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
   const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
   const base = { Source, Destination, Datacenter, Hops: all }
@@ -44,7 +45,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   return { ...base, Verdict: 'unknown', Text }
 }
 
-/** Several clusters may share a hop. */
+/** Removes duplicate hops, which occur when several Envoy clusters have the same finding. */
 function distinct(hops: readonly Hop[]): readonly Hop[] {
   return [...new Map(hops.map((hop) => [hop.Text, hop])).values()]
 }
@@ -144,7 +145,7 @@ function routingHops(facts: CallFacts): readonly Hop[] {
   const { source, destination } = question
   const hops = [...(routed ? [] : chainHops(facts)), ...routeHops(facts)]
   if (mayCallParent === undefined || valueOr(mayCallParent, true)) return hops
-  const text = `intentions do not allow ${source} to call ${destination}, so its sidecar does not apply the routes`
+  const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
   const Command = `hanse intention create -allow ${shellWord(source)} ${shellWord(destination)}`
   return [broken('intention', text, { Command }), ...hops]
 }
@@ -171,7 +172,10 @@ function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: Targ
   return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Datacenter}`
 }
 
-/** Returns the hops for one cluster. Its traffic goes to the first target that has a healthy instance. */
+/**
+ * Diagnoses one Envoy cluster. Checks the target that receives the traffic: the first, in failover order, with a
+ * healthy instance.
+ */
 function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[] {
   const [first] = targets
   if (!first) return []

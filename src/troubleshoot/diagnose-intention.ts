@@ -75,7 +75,10 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
 }
 
-/** Whether a transparent sidecar outside Kubernetes calls its own service without an explicit upstream. */
+/**
+ * Whether a service needs an explicit intention to call itself. That is the case outside Kubernetes, if the sidecar is
+ * in transparent mode and has no explicit upstream for its own service.
+ */
 function needsIntentionToItself({ question, caller }: CallFacts, datacenter: string): boolean {
   if (foldCase(question.source) !== foldCase(question.destination) || datacenter !== question.datacenter) return false
   const sidecars = valueOr(caller.meshEndpoints, []).flatMap(registrationOf)

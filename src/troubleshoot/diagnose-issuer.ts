@@ -1,5 +1,5 @@
 /**
- * Finds out whether the proxies of one datacenter reject the issuer that signs the certificates of another. Pure.
+ * Checks whether one datacenter's proxies reject the CA that signs another datacenter's service certificates.
  */
 import { X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
@@ -7,7 +7,7 @@ import { keyIdOf } from '#ca'
 import type { IndexedCARoots } from '#codec'
 import { broken, type Hop } from './hop.ts'
 
-/** A datacenter, and its response to ConnectCA.Roots if it responded. */
+/** A datacenter's name and CA roots. `roots` is undefined if the ConnectCA.Roots query failed. */
 export interface DatacenterRoots {
   readonly name: string
   readonly roots: IndexedCARoots | undefined
@@ -15,11 +15,14 @@ export interface DatacenterRoots {
 
 const REMEDY = { Command: 'hanse federation members' }
 
-/** Returns a broken hop if the proxies of `verifier` reject the certificates that `signer` issues now. */
+/**
+ * Returns a failed diagnosis step if proxies in the datacenter `verifier` reject the certificates currently issued by
+ * the datacenter `signer`.
+ */
 export function issuerHop(verifier: DatacenterRoots, signer: DatacenterRoots): Hop | undefined {
   const policy = verifier.roots?.IssuerPolicy
   const isNamed = (datacenter: string) => (name: string) => foldCase(name) === foldCase(datacenter)
-  // The proxies of a former member apply no policy.
+  // If `verifier` itself has left the federation or was evicted, its proxies do not enforce the issuer policy.
   if (!policy || policy.RevokedDatacenters?.some(isNamed(verifier.name))) return undefined
   if (policy.RevokedDatacenters?.some(isNamed(signer.name))) {
     return broken(

@@ -1,5 +1,6 @@
 /**
- * Diagnoses a target: whether it has healthy instances, and whether the mesh gateways to another datacenter work.
+ * Diagnoses a discovery chain target: whether it has healthy instances, and whether the mesh gateways to another
+ * datacenter work.
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'

@@ -1,5 +1,5 @@
 /**
- * The unit of the output of `hanse config explain`.
+ * The type of one line in the output of `hanse config explain`.
  */
 
 /** One line of the explanation tree. The lines that follow at a greater depth are this line's children. */

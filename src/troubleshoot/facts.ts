@@ -97,9 +97,15 @@ export interface CallFacts {
   readonly chain: Fetched<CompiledDiscoveryChain>
   /** The destination's ports that have Gateway API routes for the source. */
   readonly routedPorts: readonly PortRoutes[]
-  /** Set if routes apply to the call. `clusters` are then those of the matching rule's backends. */
+  /**
+   * Set if Gateway API routes apply to the call. `clusters` then lists the clusters of the matching rule's backends.
+   */
   readonly routed: RoutedCall | undefined
-  /** For a routed call, whether the source may call the destination, without which its sidecar does not know the routes. */
+  /**
+   * Whether intentions allow the source to call the parent Service of the Gateway API routes. If not, the source's
+   * sidecar does not receive the routes. Set only if routes apply and the source has no explicit upstream for the
+   * Service.
+   */
   readonly mayCallParent: Fetched<boolean> | undefined
   readonly clusters: readonly ClusterFacts[]
   /** The mesh gateways as seen from the source service's datacenter. */

@@ -46,7 +46,7 @@ export async function gatherCall(question: CallQuery, client: TroubleshootClient
   const ofBackends = backends.map(async ({ Service: destination }) => {
     const backend = { ...question, destination, target: '' }
     const { chain: own } = await gatherChain(client, backend, { sidecar: undefined, trustDomain })
-    // A route takes the place of the backend's router.
+    // Skip the service-router in the backend's discovery chain, because the Gateway API route replaces that router.
     return 'value' in own ? clustersFrom(own.value, backendEntryNode({ Chain: own.value })) : []
   })
   const ofChain = 'value' in chain && !routed ? routedClusters(chain.value, question) : []

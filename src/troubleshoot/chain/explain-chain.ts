@@ -105,7 +105,7 @@ class Explanation {
     }
   }
 
-  /** @returns the depth after the last redirect */
+  /** Adds one nested line for each service-resolver redirect. @returns the tree depth after the last redirect */
   #redirects(service: string, depth: number): number {
     const seen = new Set<string>()
     let [name, at] = [service, depth]

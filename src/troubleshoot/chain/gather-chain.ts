@@ -26,8 +26,8 @@ import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>
 
 /**
- * Maximum number of services whose config entries are read. For any further service, the explanation does not name the
- * responsible config entry.
+ * Maximum number of services whose config entries are read. For services beyond this limit, the explanation does not
+ * name the responsible config entry.
  */
 const MAX_SERVICES = 100
 
@@ -50,7 +50,7 @@ export interface ChainFacts extends Omit<FoundChain, 'chain'> {
 
 export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
 
-/** Fetches the chain that the source service's sidecar gets, or would get. */
+/** Fetches the chain for the source service's upstream. Works even if the source has no sidecar or no such upstream. */
 export async function gatherChain(
   client: TroubleshootClient,
   question: ExplainQuery,
@@ -115,7 +115,7 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
   }
   const { datacenter } = question
   const [routes, records] = await Promise.all([
-    // Routes apply only to calls within a datacenter.
+    // Gateway API routes apply only to calls within a datacenter.
     overrides.datacenter === datacenter ? gatherRoutes(client, question, sidecar) : { ports: [], listeners: [] },
     client.read(
       catalog.listKubernetesServices,

@@ -11,7 +11,7 @@ const NS_PER_MS = 1e6
 
 const line = (Depth: number, Text: string, Source = ''): ExplainedLine => ({ Depth, Text, Source })
 
-/** Returns one tree for each routed port and listener. */
+/** Returns the explanation lines: one tree for each Service port or gateway listener that has routes. */
 export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly ExplainedLine[] => [
   ...ports.flatMap(portLines),
   ...listeners.flatMap(({ listener, hostnames, ...list }) => [

@@ -11,9 +11,11 @@ import { findUpstream } from '../upstream.ts'
 import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 /**
- * Returns no routes if the token lacks `mesh:read`, or if the datacenter runs a release without routes.
+ * Fetches the Gateway API routes for a destination service. The result is empty if the token lacks `mesh:read`, or if
+ * the datacenter's Hanse version does not support these routes.
  *
- * @param sidecar - a sidecar of the source. If the question has no source, the routes of all namespaces are returned
+ * @param sidecar - a sidecar of the source service. If `question.source` is empty, the routes of all namespaces are
+ *   returned
  */
 export async function gatherRoutes(
   client: TroubleshootClient,
@@ -44,7 +46,8 @@ export async function gatherRoutes(
   ])
   const own = valueOr(services, []).filter(({ Service }) => isNamed(Service))
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
-  // With flat names, routes apply only to a ClusterIP, so the call must not be able to mean another address.
+  // If service names do not include the namespace, routes apply only to calls to a ClusterIP. Assume such a call only
+  // if the source has no explicit upstream and exactly one matching Service has a ClusterIP.
   const dialsClusterIp = !isExplicit && own.filter(({ ClusterIPs }) => ClusterIPs?.length).length === 1
   const ports = found.flatMap(({ parent, routes }) => {
     const record = own.find(({ ID }) => ID === parent.Record)

@@ -1,10 +1,10 @@
 /**
- * The facts about Gateway API routes that explanations and diagnoses are made from.
+ * Types for the Gateway API route data used by `hanse config explain` and `hanse troubleshoot call`.
  */
 import type { GatewayTarget, ServiceParent } from '#codec'
 import type { TableRoute } from '#mesh'
 
-/** Routes in match order, and their valid targets by the `Upstream` that refers to them. */
+/** Routes in match order. `targets` maps the `Upstream` ID of each valid backend to the backend's target. */
 export interface RouteList {
   readonly routes: readonly TableRoute[]
   readonly targets: ReadonlyMap<string, GatewayTarget>
@@ -19,22 +19,22 @@ export interface PortRoutes extends RouteList {
   readonly overriddenBy: string
 }
 
-/** The routes on one listener of a gateway that have the same hostnames. */
+/** A group of routes that share a gateway listener and a set of hostnames. */
 export interface ListenerRoutes extends RouteList {
   readonly listener: string
   readonly hostnames: readonly string[]
 }
 
-/** The routes of a service, and those that it serves if it is a gateway. */
+/** The Gateway API routes attached to a service's ports or, if the service is a gateway, to its listeners. */
 export interface RouteFacts {
   readonly ports: readonly PortRoutes[]
   readonly listeners: readonly ListenerRoutes[]
 }
 
-/** A call that routes apply to. */
+/** The result of matching a request against the Gateway API routes of a Service port. */
 export interface RoutedCall {
   readonly port: PortRoutes
-  /** Undefined if no rule matches. */
+  /** The route rule that matches the request, or undefined if none matches. */
   readonly rule: TableRoute | undefined
   /** The rule's valid backends, the largest weight first. A redirect has none. */
   readonly backends: readonly GatewayTarget[]

@@ -1,5 +1,5 @@
 /**
- * Finds the rule that a call to a Service's main port matches, and diagnoses that step. Pure.
+ * Matches a request against the Gateway API routes on a Service's main port, and diagnoses the result.
  */
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import { type CallRequest, isFullRegexMatch, routeHeaderValues } from '#mesh'
@@ -8,7 +8,10 @@ import { broken, type Hop, shellWord, unknown, warning, works } from '../hop.ts'
 import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
 import type { PortRoutes, RoutedCall } from './route-facts.ts'
 
-/** Returns why the source applies no routes; undefined if it does, or if that is not known. */
+/**
+ * Returns the reason why Gateway API routes have no effect on the source service's calls, or undefined if no reason is
+ * known.
+ */
 export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): string | undefined {
   const connected = valueOr(proxies, undefined)?.Proxies ?? []
   if (connected.length > 0 && connected.every(({ DataPlane }) => DataPlane === 'built-in')) {
@@ -19,7 +22,10 @@ export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): s
   return isNative ? 'the source has no sidecar' : undefined
 }
 
-/** Returns undefined unless routes apply to the main port. */
+/**
+ * Finds the route rule and backends for a request to the Service's main port. Returns undefined if no routes apply to
+ * that port.
+ */
 export function routedCall(ports: readonly PortRoutes[], request: CallRequest): RoutedCall | undefined {
   const port = ports.find(({ isMain, overriddenBy }) => isMain && overriddenBy === '')
   if (!port) return undefined
@@ -42,7 +48,10 @@ function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: C
   )
 }
 
-/** Returns a hop for each routed port. Only that of `routed` can be broken. */
+/**
+ * Returns one diagnosis step for each port that has Gateway API routes. Only the port that the call uses
+ * (`routed.port`) can be reported as broken.
+ */
 export function routeHops({ question, caller, routedPorts: ports, routed }: CallFacts): readonly Hop[] {
   const { source, destination, request } = question
   const remedy = { Command: `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}` }
