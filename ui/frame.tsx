@@ -83,7 +83,7 @@ export function Frame() {
 
 function CurrentPage() {
   const at = currentRoute.value
-  // A change of query parameters does not remount the page.
+  // The key omits the query parameters, so that changing them does not remount the page.
   const key = [at.datacenter, at.page, ...at.names].join('/')
   const page = useMemo(() => pageOf(at), [key])
   return <Fragment key={key}>{page}</Fragment>
@@ -100,7 +100,7 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
         return <InstancePage datacenter={datacenter} service={first} node={node} id={id} tab={part} />
       }
       return <ServicePage datacenter={datacenter} service={first} tab={second} />
-    // Consul's URL for the routing of a name that is not a registered service.
+    // Consul's UI uses this URL to show the routing of a service that has config entries but is not registered.
     case 'routing-config':
       return <ServicePage datacenter={datacenter} service={first} tab="routing" />
     case 'traffic':

@@ -88,8 +88,8 @@ export function AccessPreview(props: {
 }
 
 function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readonly byDefault: string }) {
-  // Show several rules on one line if they differ only in the resource name. Rules that each cover a whole resource
-  // type share a line too.
+  // Show several rules on one line if they differ only in the resource name. Likewise combine rules with an empty
+  // prefix, as in "all services, nodes".
   const lines = new Map<string, Rule[]>()
   for (const rule of rules) {
     const what = isWhole(rule) ? `~${hasNames(rule)}` : `${rule.Resource} ${rule.IsPrefix}`

@@ -1,5 +1,6 @@
 /**
- * Certificate expiry calendar for all datacenters, with columns from expired to years away, grouped by kind.
+ * Certificate expiry calendar for all datacenters, with one column per time range, from "Expired" to "Later". Each
+ * column groups its certificates by kind.
  */
 import { useState } from 'preact/hooks'
 import type { CertificateStatus } from '#client'

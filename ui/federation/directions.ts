@@ -54,19 +54,20 @@ export function callsOf({ directions }: Link): TrafficFigures | undefined {
 function callsLookup(summary: TrafficSummary | undefined): (from: string, to: string) => TrafficFigures | undefined {
   const edges = Map.groupBy(summary?.Edges ?? [], (edge) => `${edge.SourceDatacenter} ${edge.DestinationDatacenter}`)
   return (from, to) => {
-    // The callers' proxies count the calls, so a datacenter that does not report has unknown calls rather than none.
+    // Calls are counted in the source datacenter. If that datacenter reports no traffic data, return undefined
+    // (unknown) instead of zero.
     const coverage = summary?.Datacenters?.find(({ Datacenter }) => Datacenter === from)
     if (coverage?.Status !== 'ok' && coverage?.Status !== 'partial') return undefined
     const found = edges.get(`${from} ${to}`) ?? []
-    // A link is not idle just because the token may not read its services.
+    // If ACLs filtered the results, an empty list does not prove that the link is idle, so return undefined (unknown).
     return found.length === 0 && coverage.IsFiltered ? undefined : sumOfFigures(found.map(({ Figures }) => Figures))
   }
 }
 
-/** Why a datacenter's view is unavailable, by HTTP status. */
+/** Labels for a failed federation status request, by HTTP status. */
 const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
 
-/** One link for each pair of datacenters, the worst first. */
+/** One link for each pair of datacenters, least healthy first. */
 export function linksOf(
   views: readonly DatacenterView[],
   coordinates: readonly DatacenterCoordinates[],

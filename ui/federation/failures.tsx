@@ -19,7 +19,7 @@ interface Failing {
   readonly Service: string
   /** The Kubernetes namespace, if the name is `<namespace>_<service>`. */
   readonly Namespace?: string
-  /** Set for a sidecar that fails although its service instance does not. */
+  /** The name of the service behind a failing sidecar. Set only if the service instance itself is not failing. */
   readonly SidecarOf?: string
   readonly Node: string
   readonly ChecksCritical: number

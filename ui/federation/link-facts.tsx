@@ -1,5 +1,5 @@
 /**
- * The details table of one link, with a column per direction.
+ * The details table of a link between two datacenters, with a column per direction.
  */
 import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'

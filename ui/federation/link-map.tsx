@@ -130,7 +130,10 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
   )
 }
 
-/** The volume and errors of a link's calls. There is no room for denials too, which say nothing about the link. */
+/**
+ * Formats a link's call volume and error rate. Denied calls are omitted to save space; they do not indicate a link
+ * problem.
+ */
 function callsText(calls: TrafficFigures): string {
   const share = errorShare(calls)
   return share ? `${volumeText(calls)}, ${percentText(share)} errors` : volumeText(calls)

@@ -33,7 +33,7 @@ export function sizesFor(count: number, room: number): MapSizes {
   return { width: 780, height: 560, box: [142, 48], letters: 13 }
 }
 
-/** x and y. */
+/** A position on the map: [x, y]. */
 export type Point = readonly [number, number]
 
 /** Places datacenters on an ellipse that touches all sides of the map. */

@@ -1,5 +1,6 @@
 /**
- * The federation's members, with how each joined and its certificates, and the protections that are in effect.
+ * The table of member datacenters, showing how each joined and its certificates. Also shows which of the federation's
+ * security features ("protections") are in effect.
  */
 import { type Health, HealthMark } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
@@ -18,7 +19,7 @@ const REPORT_STATES: Readonly<Record<string, readonly [Health, string]>> = {
   unsupported: ['warning', 'does not report'],
 }
 
-/** Shows nothing in a datacenter that is not federated. */
+/** Lists the federation's member datacenters. Renders nothing if this datacenter is not federated. */
 export function Members({ live: { value, error } }: { readonly live: Live<Membership> }) {
   if (error?.status === 403 || error?.status === 501) {
     return (
@@ -109,7 +110,10 @@ function Expiry({ at }: { readonly at: string }) {
   )
 }
 
-/** Shows the intermediate that signs the member's service certificates; without a report, its newest one. */
+/**
+ * Shows the intermediate CA that signs the member's service certificates. If the member has not reported which CA it
+ * uses, shows the member's newest intermediate CA.
+ */
 function Issuer({ member: { Issuers, Report } }: { readonly member: Member }) {
   const issuer = Issuers?.find(({ Subject }) => Subject === Report.SigningSubject) ?? Issuers?.at(-1)
   if (issuer === undefined) return <span class="soft">none recorded</span>

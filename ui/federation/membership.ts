@@ -1,5 +1,6 @@
 /**
- * Hook for the federation's trust data: its members, the protections that are in effect, and the current rotation.
+ * Hook for the federation's trust data: the member datacenters, the security features in effect, and any key or CA
+ * rotation in progress.
  */
 import { facts } from '../server/facts.ts'
 import { type Live, useLiveQueries } from '../server/live.ts'
@@ -53,10 +54,13 @@ export interface Membership {
   readonly Rotation: Rotation | null
 }
 
-/** Whether a time is set. The API sends the year 1 for a time that is not. */
+/** Whether a timestamp is set. The API encodes an unset timestamp as Go's zero time (year 1). */
 export const isTimeSet = (at: string): boolean => Date.parse(at) > 0
 
-/** Watches the members. Only the primary has their reports, so the local replica is used only until it responds. */
+/**
+ * Watches the federation's member list. Prefers the primary's list, which alone has the members' status reports. Uses
+ * the local replica while the primary's list is unavailable.
+ */
 export function useMembership(): Live<Membership> {
   const [local = {}] = useLiveQueries<Membership>([MEMBERS], { polls: true })
   const dc = local.value?.Primary ?? facts.datacenter

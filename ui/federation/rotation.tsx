@@ -1,11 +1,11 @@
 /**
- * A rotation in progress: its steps, and the datacenters that it is waiting for.
+ * The progress of `hanse federation rotate`: the current step, and the datacenters that the step is waiting for.
  */
 import { HealthMark } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 import { isTimeSet, type Rotation } from './membership.ts'
 
-/** Shows nothing unless a rotation is in progress. */
+/** Shows the progress of a key, CA or credential rotation. Renders nothing if no rotation is running. */
 export function RotationProgress({ rotation }: { readonly rotation: Rotation | null | undefined }) {
   if (!rotation || isTimeSet(rotation.FinishedAt)) return null
   const { Targets, Compromised, StartedAt, Done, WaitingFor } = rotation

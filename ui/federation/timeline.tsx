@@ -22,7 +22,8 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
   const changes = reported
     .flatMap(({ from, value }) => value.Changes.map((change) => ({ from, ...change })))
     .sort((left, right) => (left.At < right.At ? 1 : -1))
-  // Servers running earlier Hanse versions do not report `ChangesSince`.
+  // Find the time from which all datacenters have history. Earlier Hanse versions do not report `ChangesSince`, so it
+  // may be missing.
   const since = reported
     .map(({ value }) => value.ChangesSince)
     .sort()

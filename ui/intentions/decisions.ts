@@ -19,7 +19,7 @@ export interface ServicePair {
 
 /**
  * The result of evaluating intentions for a call. `per request` means that L7 permissions decide. `unknown` means that
- * the user may not read the intentions, and `asking` that they are still loading.
+ * the user may not read the intentions, and `asking` means that they are still loading.
  */
 export type Verdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
 

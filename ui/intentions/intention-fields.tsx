@@ -47,8 +47,8 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
             </select>
           </label>
           <p class="soft" id="every">
-            Suggestions include services from all datacenters; * matches every service. A service of a namespace is
-            named <code>namespace_service</code>, and <code>namespace_*</code> matches all of them;{' '}
+            Suggestions include services from all datacenters; * matches every service. A service in a namespace is
+            named <code>namespace_service</code>, and <code>namespace_*</code> matches all services in that namespace;{' '}
             <code>default_*</code> matches the services without such a prefix.
           </p>
           <ServiceNames />

@@ -27,7 +27,10 @@ import { useNamespaces } from './namespaces.ts'
 
 interface IntentionProps {
   readonly datacenter: string
-  /** Source and destination, the ID of a legacy intention, or "create". */
+  /**
+   * The URL segments that identify the intention: its source and destination, or a legacy intention's ID. The single
+   * segment "create" opens a new intention.
+   */
   readonly names: readonly string[]
 }
 

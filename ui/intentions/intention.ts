@@ -90,7 +90,7 @@ export function bodyOf(draft: IntentionDraft): object {
   return { ...what, ...where, Description, SourceType: 'consul' }
 }
 
-/** The server compares names case-insensitively. */
+/** Compares two names case-insensitively, as the server does. */
 export function isSameName(one: string, other: string): boolean {
   return one.toLowerCase() === other.toLowerCase()
 }

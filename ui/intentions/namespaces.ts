@@ -1,8 +1,8 @@
 /**
  * Namespaces in service names: `<namespace>_<service>`, and the wildcard `<namespace>_*` of intentions.
  *
- * Intentions match on the name alone. A name is shown with a namespace only if the catalog confirms the namespace,
- * because a service on a machine may have a name such as `my_db`.
+ * For intention matching, the namespace is derived from the name alone. For display, the UI splits off a namespace only
+ * if the catalog confirms it, because a service outside Kubernetes may have an underscore in its name, as in `my_db`.
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
@@ -12,25 +12,32 @@ import type { ServiceSummary } from '../server/responses.ts'
 
 export const DEFAULT_NAMESPACE = 'default'
 const QUALIFIED = /^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)_(.+)$/s
-/** With more names than this, the UI requests all services, so that the URL stays short. */
+/**
+ * Maximum number of service names in one query. Above this limit, the UI requests all services instead, so that the URL
+ * stays short.
+ */
 const MAX_NAMES_IN_QUERY = 20
 
-/** Returns the namespace of a namespace wildcard, or undefined for any other name. */
+/** Returns `prod` for a namespace wildcard such as `prod_*`, or undefined for any other name. */
 export function wildcardNamespace(name: string): string | undefined {
   const [, namespace, rest] = QUALIFIED.exec(name.toLowerCase()) ?? []
   return rest === '*' ? namespace : undefined
 }
 
-/** Returns the wildcard that matches a service in intentions, as the server determines it. */
+/**
+ * Returns the intention wildcard for a service's namespace, by the same rule as the server: `prod_*` for `prod_api`,
+ * and `default_*` for `api`.
+ */
 export function wildcardOf(service: string): string {
   return `${QUALIFIED.exec(service.toLowerCase())?.[1] ?? DEFAULT_NAMESPACE}_*`
 }
 
-/** Returns a service's confirmed namespace, or undefined if its name is not qualified. */
+/** Returns a service's namespace according to the catalog, or undefined if the service name has no namespace prefix. */
 export type NamespaceLookup = (service: string) => string | undefined
 
 /**
- * Watches the namespaces of these services in all datacenters. Sends no request if no name can be qualified.
+ * Watches the namespaces of these services in all datacenters. Sends no request if none of the names could have a
+ * namespace prefix.
  *
  * @param options.infersUnlisted - take the namespace from the name if no catalog lists the service, for example because
  *   its datacenter is down
@@ -38,7 +45,8 @@ export type NamespaceLookup = (service: string) => string | undefined
 export function useNamespaces(services: readonly string[], { infersUnlisted = false } = {}): NamespaceLookup {
   const datacenters = useDatacenters()
   const names = [...new Set(services)].filter((name) => name.includes('_') && !name.endsWith('*')).sort()
-  // A URL that changed with the names would unlist every service until its response arrives.
+  // With `infersUnlisted`, request all services so that the URL stays constant. A new URL has no data until its
+  // response arrives, so every service would briefly seem to be missing from the catalog.
   const about = infersUnlisted || names.length > MAX_NAMES_IN_QUERY ? [] : names.map((name) => ['about', name])
   const lives = useLiveQueries<readonly ServiceSummary[]>(
     names.length === 0

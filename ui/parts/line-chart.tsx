@@ -6,26 +6,26 @@ import { useState } from 'preact/hooks'
 /** One line of a chart. */
 export interface ChartLine {
   readonly name: string
-  /** The line's CSS class. Lines of one chart differ in their dashes as well as in colour. */
+  /** The line's CSS class. Lines of one chart differ in dash pattern as well as in colour. */
   readonly look: 'main' | 'second' | 'third' | 'bad' | 'refused'
-  /** One value for each step. Null leaves a gap. */
+  /** One value for each time interval in the chart's `steps`. Null leaves a gap in the line. */
   readonly values: readonly (number | null)[]
-  /** The value over the whole period, which the legend shows unless the pointer is on a step. */
+  /** The aggregate over the whole period. The legend shows this value when the pointer is not over the chart. */
   readonly overall: number | null
 }
 
-/** What a chart shows. */
+/** The title, data and value formatting of a line chart. */
 export interface LineChartProps {
   readonly title: string
   /** Consecutive periods, oldest first. They may differ in length. */
   readonly steps: readonly { readonly StartMs: number; readonly EndMs: number }[]
   readonly lines: readonly ChartLine[]
   readonly format: (value: number | null) => string
-  /** The top of the axis if all values are 0. */
+  /** The maximum of the y-axis if all values are 0. */
   readonly emptyTop: number
 }
 
-/** The drawing is stretched to its box, so both coordinates are percentages. */
+/** Width and height of the SVG view box. The SVG is stretched to fill its container, so coordinates are percentages. */
 const SIZE = 100
 
 /** Formats a time of day in the user's time zone. */
@@ -41,7 +41,8 @@ function axisTop(peak: number): number {
 
 /** Draws the lines over an axis that starts at 0. */
 export function LineChart({ title, steps, lines, format, emptyTop }: LineChartProps) {
-  // The position is kept instead of the step, because the steps move under a resting pointer.
+  // Store the pointer's x position, not the hovered data point, because new data shifts the chart while the pointer
+  // stays still.
   const [pointer, setPointer] = useState<number>()
   const [startMs, endMs] = [steps[0]?.StartMs ?? 0, steps.at(-1)?.EndMs ?? 0]
   const across = (ms: number) => (SIZE * (ms - startMs)) / Math.max(1, endMs - startMs)

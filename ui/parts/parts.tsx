@@ -90,7 +90,8 @@ export function QueryResult<T>({
       {isNothing ? empty : children(value)}
       {!isNothing && isPartial && token.value !== '' && needsForAll !== '' && (
         <p class="soft">
-          Your token may not see everything here: that requires <PermissionText text={needsForAll} /> on all names.
+          Some results may be hidden. To see them all, your token needs <PermissionText text={needsForAll} /> on all
+          names.
         </p>
       )}
     </>

@@ -12,7 +12,7 @@ const DEBOUNCE_MS = 300
 /** An ACL permission and, for named resources, the name that it applies to. */
 export interface PermissionCheck {
   readonly datacenter: string
-  /** For example "key:write". */
+  /** The permission as "resource:access", for example "key:write". */
   readonly right: string
   readonly on?: string
 }

@@ -1,5 +1,5 @@
 /**
- * Pods and Kubernetes nodes under the names that kubectl knows, instead of their names in the catalog.
+ * Helpers that display pods and Kubernetes nodes by their Kubernetes names instead of their catalog names.
  */
 import type { Pod } from '../server/responses.ts'
 
@@ -8,13 +8,16 @@ type Meta = Readonly<Record<string, string>> | null | undefined
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */
 const NODE_SUFFIX = /(?<=.)-virtual$/
 
-/** Returns the pod that a service instance's meta names, if any. */
+/**
+ * Reads the pod's name and namespace from a service instance's metadata. Returns undefined if the instance is not a
+ * pod.
+ */
 export function podOf(meta: Meta): Pod | undefined {
   const { 'pod-name': Name, 'k8s-namespace': Namespace } = meta ?? {}
   return Name && Namespace ? { Name, Namespace } : undefined
 }
 
-/** Whether a catalog node stands for a Kubernetes node. */
+/** Whether a catalog node represents a Kubernetes node. */
 export function isSyntheticNode(meta: Meta): boolean {
   return meta?.['synthetic-node'] === 'true'
 }

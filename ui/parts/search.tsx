@@ -15,7 +15,10 @@ export interface ListFilter {
   readonly options: Readonly<Record<string, string>>
 }
 
-/** Returns the options' values, the default first. An object alone would list numeric names before `*`. */
+/**
+ * Returns the options' values, with the default first. `*` is moved to the front explicitly, because JavaScript lists
+ * numeric object keys before all others.
+ */
 function valuesOf({ options }: ListFilter): string[] {
   return Object.keys(options).sort((one, other) => Number(other === '*') - Number(one === '*'))
 }

@@ -1,10 +1,10 @@
 /**
- * The notice that names the datacenters and services whose calls are missing from traffic figures.
+ * Notices that list the datacenters and services that are missing from the traffic metrics.
  */
 import type { TrafficCoverage } from '../server/traffic.ts'
 import { pluralize } from './parts.tsx'
 
-/** What each status means for the figures. The text follows the datacenter's name. */
+/** The warning for each traffic collection status of a datacenter. The text is shown after the datacenter's name. */
 const GAPS: Readonly<Record<string, string>> = {
   partial: 'responded only in part, so some calls from there are missing',
   unreachable: 'is unreachable, so calls from there are missing',
@@ -18,7 +18,7 @@ interface CoverageProps {
   readonly datacenters: readonly TrafficCoverage[] | null
 }
 
-/** Warns about marked datacenters and dropped edges. Renders nothing if there are none. */
+/** Warns about datacenters whose traffic data is missing, partial or truncated. Renders nothing if there are none. */
 export function CoverageBanner({ datacenters }: CoverageProps) {
   const marked = (datacenters ?? []).filter(({ Status, IsTruncated }) => Status !== 'ok' || IsTruncated)
   if (marked.length === 0) return null
@@ -37,7 +37,7 @@ export function CoverageBanner({ datacenters }: CoverageProps) {
   )
 }
 
-/** Names the services that have a proxy that does not report. */
+/** Lists the services for which at least one proxy sends no traffic reports. */
 export function SilentServices({ datacenters }: CoverageProps) {
   const silent = (datacenters ?? []).flatMap(({ Datacenter, SilentServices: names }) =>
     (names ?? []).map((name) => `${name} in ${Datacenter}`),
@@ -48,7 +48,8 @@ export function SilentServices({ datacenters }: CoverageProps) {
     <p class="soft said">
       Calls from {pluralize(silent.length, 'service')} may be missing, because a proxy does not report:{' '}
       <bdi>{silent.slice(0, MAX_NAMED_SERVICES).join(', ')}</bdi>
-      {more > 0 && ` and ${more} more`}. A proxy that was started by an earlier release reports after a restart.
+      {more > 0 && ` and ${more} more`}. If a proxy was started by an earlier Hanse release, restart it to enable
+      reporting.
     </p>
   )
 }

@@ -1,22 +1,22 @@
 /**
- * Traffic figures as text, and how serious their failures are.
+ * Formats traffic metrics, and derives a health status from the error rate.
  */
 import type { TrafficFigures } from '../server/traffic.ts'
 import type { Health } from './health.tsx'
 import type { ListFilter } from './search.tsx'
 import { msText } from './units.tsx'
 
-/** Stands for a figure that does not apply, such as the latency of TCP traffic. */
+/** Placeholder for a metric that does not apply, such as the latency of TCP traffic. */
 export const NO_FIGURE = '–'
 
-/** The choice of the period. Its values are those of the API's `window` parameter. */
+/** The dropdown for the time window. The selected value is passed as the API's `window` parameter. */
 export const TRAFFIC_WINDOW: ListFilter = {
   name: 'window',
   label: 'Period',
   options: { '1m': 'last minute', '5m': 'last 5 minutes', '15m': 'last 15 minutes', '1h': 'last hour' },
 }
 
-/** The shares of failed calls from which traffic is shown as degraded and as failing. */
+/** Error rate thresholds for the `warning` and `critical` health states. */
 const [WARNING_SHARE, CRITICAL_SHARE] = [0.001, 0.05]
 
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
@@ -28,7 +28,7 @@ export function amountText(amount: number): string {
   return amount < 100 ? small.format(amount) : compact.format(amount).replace('K', 'k')
 }
 
-/** The time by which to divide a count to get its rate, in seconds. */
+/** The length of the measured period in seconds (at least 1), for converting counts to rates. */
 export const secondsOf = ({ DurationMs }: TrafficFigures): number => Math.max(1, DurationMs / 1_000)
 
 /** Formats requests per second: "12 req/s". */
@@ -36,7 +36,10 @@ export function requestRateText(perSecond: number): string {
   return `${amountText(perSecond)} req/s`
 }
 
-/** Formats a share from 0 to 1. Rounding never hides a failure: only exactly 0 and 1 become "0%" and "100%". */
+/**
+ * Formats a ratio between 0 and 1 as a percentage. Rounding never hides a failure: only exactly 0 and 1 become "0%" and
+ * "100%".
+ */
 export function percentText(share: number | null): string {
   if (share === null) return NO_FIGURE
   if (share > 0 && share < 0.001) return '<0.1%'
@@ -44,20 +47,23 @@ export function percentText(share: number | null): string {
   return `${Number((share * 100).toFixed(1))}%`
 }
 
-/** Formats a latency percentile, in seconds from one second. */
+/** Formats a latency in milliseconds or, if it is one second or longer, in seconds. */
 export function latencyText(ms: number | null): string {
   if (ms === null) return NO_FIGURE
   return ms < 999.5 ? msText(ms) : `${(ms / 1_000).toFixed(1)} s`
 }
 
-/** The share of requests, or else of TCP connection attempts, that failed; null without either. Denials do not count. */
+/**
+ * Returns the fraction of requests that failed. If there were no requests, uses TCP connection attempts instead, and
+ * returns null if there were none of those either. Denied calls are not failures.
+ */
 export function errorShare({ Requests, Errors, Connections, FailedConnections }: TrafficFigures): number | null {
   if (Requests > 0) return Math.min(1, Errors / Requests)
   const attempts = Connections + FailedConnections
   return attempts === 0 ? null : FailedConnections / attempts
 }
 
-/** Rates traffic by its share of errors. */
+/** Maps the traffic's error rate to a health status. */
 export function trafficHealth(figures: TrafficFigures): Health {
   const share = errorShare(figures) ?? 0
   if (share >= CRITICAL_SHARE) return 'critical'
@@ -82,7 +88,10 @@ export function figuresText(figures: TrafficFigures): string {
   return parts.filter((part) => part !== '').join(', ') || 'idle'
 }
 
-/** Adds up figures of the same period. Percentiles cannot be added, so the sum of several has none. */
+/**
+ * Sums traffic metrics that cover the same period. Percentiles cannot be summed, so the latencies are null unless there
+ * is exactly one input.
+ */
 export function sumOfFigures(all: readonly TrafficFigures[]): TrafficFigures {
   if (all.length === 1 && all[0] !== undefined) return all[0]
   const sum = (name: keyof TrafficFigures) => all.reduce((total, figures) => total + (figures[name] ?? 0), 0)

@@ -149,7 +149,7 @@ export function useLiveQueries<T>(paths: readonly string[], { polls = false } = 
       for (const end of ends) end()
     }
   }, [shown])
-  // The caller knows the response type.
+  // The cast is unchecked: the caller specifies the response type for its paths.
   return shown.map(({ state }) => state.value as Live<T>)
 }
 

@@ -35,7 +35,7 @@ export function canonicalJson(value: unknown): string {
     typeof part === 'object' && part !== null && !Array.isArray(part)
       ? Object.fromEntries(Object.entries(part).toSorted(([one], [other]) => (one < other ? -1 : 1)))
       : part
-  // JSON.stringify returns undefined for undefined.
+  // Fall back to '', because JSON.stringify(undefined) does not return a string.
   return JSON.stringify(value, inOrder) ?? ''
 }
 

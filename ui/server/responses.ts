@@ -32,7 +32,7 @@ export interface NodeSummary extends CheckCounts {
   /** The number of registrations, including sidecars. */
   readonly ServiceCount: number
   readonly SidecarCount?: number
-  /** Whether the node stands for a Kubernetes node. */
+  /** Whether this catalog node represents a Kubernetes node. */
   readonly IsSyntheticNode?: boolean
   /** The server's RPC port; 0 if the node is not a server. */
   readonly ServerPort: number
@@ -60,7 +60,7 @@ export interface InstanceSummary extends CheckCounts {
   readonly ID: string
   readonly Node: string
   readonly Pod?: Pod
-  /** Whether the node stands for a Kubernetes node. */
+  /** Whether this catalog node represents a Kubernetes node. */
   readonly IsSyntheticNode?: boolean
   readonly Address: string
   readonly Port: number

@@ -1,10 +1,14 @@
 /**
- * Observed service traffic: the types of the two traffic routes (src/codec/shapes/traffic.ts), and hooks that poll them.
+ * Observed service traffic: the response types of the two traffic API endpoints (src/codec/shapes/traffic.ts), and
+ * hooks that poll those endpoints.
  */
 import { type Live, useLive } from './live.ts'
 import { RequestError, withQuery } from './request.ts'
 
-/** The figures of an edge, of a service, or of one step in a series. `Requests` is 0 for TCP traffic. */
+/**
+ * Traffic metrics for an edge (a caller and callee pair), a service, or one interval of a time series. `Requests` is 0
+ * for TCP traffic.
+ */
 export interface TrafficFigures {
   readonly Requests: number
   /** Requests that got a 5xx response, a gRPC server error or no response, or timed out. */
@@ -16,7 +20,7 @@ export interface TrafficFigures {
   readonly OpenConnections: number
   readonly BytesSent: number
   readonly BytesReceived: number
-  /** The time by which to divide a count to get its rate. */
+  /** The length of the measured period. Divide a count by this duration to get a rate. */
   readonly DurationMs: number
   readonly RequestsPerSecond: number
   readonly SuccessRate: number | null
@@ -25,7 +29,10 @@ export interface TrafficFigures {
   readonly P99Ms: number | null
 }
 
-/** The calls from one service to another. `Source` is empty for the sum of the callers that the token may not read. */
+/**
+ * The calls from one service to another. Callers that the ACL token cannot read are combined into an edge with an empty
+ * `Source`.
+ */
 export interface TrafficEdge {
   readonly Source: string
   readonly SourceDatacenter: string
@@ -41,7 +48,9 @@ export interface ServiceTraffic {
   readonly Figures: TrafficFigures
 }
 
-/** How completely one datacenter's callers are covered. */
+/**
+ * The traffic collection status of one datacenter, which shows whether any calls from that datacenter may be missing.
+ */
 export interface TrafficCoverage {
   readonly Datacenter: string
   /** `ok`, `partial`, `unreachable`, `unsupported`, `disabled` or `forbidden`. */
@@ -51,7 +60,7 @@ export interface TrafficCoverage {
   readonly Proxies: number
   readonly SilentServices: readonly string[] | null
   readonly IsTruncated: boolean
-  /** Whether the token may not read every service there. */
+  /** Whether ACLs may hide some of this datacenter's services from the token. */
   readonly IsFiltered: boolean
 }
 
@@ -64,31 +73,31 @@ export interface TrafficSummary {
   readonly Edges: readonly TrafficEdge[] | null
 }
 
-/** One step of a series. */
+/** One interval of a traffic time series. */
 export interface TrafficStep {
   readonly StartMs: number
   readonly EndMs: number
   readonly Figures: TrafficFigures
 }
 
-/** The calls that a service received and made, oldest first. */
+/** Time series of a service's inbound and outbound traffic, oldest interval first. */
 export interface TrafficSeries {
   readonly Datacenters: readonly TrafficCoverage[] | null
   readonly Inbound: readonly TrafficStep[] | null
   readonly Outbound: readonly TrafficStep[] | null
-  /** The figures over all steps. */
+  /** The metrics aggregated over all intervals. */
   readonly InboundTotal: TrafficFigures
   readonly OutboundTotal: TrafficFigures
 }
 
-/** The parameters of a traffic query. The server that serves the UI asks all datacenters, so there is no `dc`. */
+/** The parameters of a traffic query. There is no `dc` parameter, because the server always queries all datacenters. */
 export type TrafficQuery = {
   /** A duration from `5s` to `1h`. */
   readonly window?: string | undefined
   readonly service?: string | undefined
   readonly namespace?: string | undefined
   readonly datacenter?: string | undefined
-  /** Asks for one edge for each pair of datacenters, without service names. */
+  /** Aggregates the results into one edge per pair of datacenters, without service names. */
   readonly group?: 'datacenter'
 }
 
@@ -97,7 +106,10 @@ const EARLIER_RELEASE = new RequestError(
   'The server that responded runs an earlier release of Hanse, which does not collect traffic.',
 )
 
-/** During a rolling upgrade, a load balancer can send the request to a server that does not have the route. */
+/**
+ * Polls a traffic endpoint, and reports a 404 as an outdated server. During a rolling upgrade, a load balancer can send
+ * the request to an older server that lacks the endpoint.
+ */
 function usePolled<T>(path: string, query: TrafficQuery): Live<T> {
   const live = useLive<T>(withQuery(path, query), { polls: true })
   return live.error?.status === 404 ? { ...live, error: EARLIER_RELEASE } : live

@@ -23,7 +23,7 @@ export interface EdgeIntentionProps {
   readonly datacenter: string
   readonly pair: ServicePair
   readonly decision: Decision
-  /** Whether the form starts with "allowed" rather than with the current decision. */
+  /** Whether the form preselects "allowed" instead of the current decision. */
   readonly proposesAllow?: boolean
   readonly onClose: () => void
   /** Shown below the explanation. */

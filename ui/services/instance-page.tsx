@@ -254,7 +254,7 @@ interface MetadataProps {
 }
 
 function Metadata({ id, meta, tags }: MetadataProps) {
-  // A pod's page has the pod's name as its title, so the ID appears nowhere else.
+  // For a pod, add a row with the instance ID, because the page title shows the pod name instead of the ID.
   const rows = [...(podOf(meta) === undefined ? [] : [['Instance ID', id] as const]), ...Object.entries(meta ?? {})]
   const tagRows = (tags ?? []).length === 0 ? [] : [['Tags', (tags ?? []).join(', ')] as const]
   if (rows.length + tagRows.length === 0) return <Notice title="This instance has no tags or metadata" />

@@ -1,5 +1,5 @@
 /**
- * The callers and callees of one service, as its own and other proxies reported them.
+ * The callers and callees of one service, derived from the traffic that proxies report.
  */
 import { isSameName } from '../intentions/intention.ts'
 import type { RequestError } from '../server/request.ts'
@@ -11,12 +11,12 @@ export interface ServiceRef {
   readonly datacenter: string
 }
 
-/** A caller or callee with the figures of its calls. The name is empty for services that the token may not read. */
+/** A caller or callee with its traffic metrics. The name is empty for services that the token may not read. */
 export interface Peer extends ServiceRef {
   readonly figures: TrafficFigures
 }
 
-/** Compares as the catalog does, which ignores the case of service names. */
+/** Whether two references identify the same service. Service names are case-insensitive, as in the catalog. */
 export function isSameService(one: ServiceRef, other: ServiceRef): boolean {
   return one.datacenter === other.datacenter && isSameName(one.name, other.name)
 }
@@ -36,7 +36,10 @@ export function peersOf(
   }
 }
 
-/** Narrows the silent services to these, since a service's page is no place to list those of the whole federation. */
+/**
+ * Filters each datacenter's `SilentServices` (services with a proxy that sends no traffic reports) down to `services`,
+ * so that a service's page warns only about related services.
+ */
 export function coverageAbout(
   coverage: readonly TrafficCoverage[],
   services: readonly ServiceRef[],
@@ -49,7 +52,10 @@ export function coverageAbout(
   }))
 }
 
-/** A peer of the last hour with its figures of the last minute, which are null if it has been idle since. */
+/**
+ * A caller or callee seen in the last hour. `figures` covers only the last minute: it is null if there were no calls in
+ * that minute, and undefined if the metrics are unavailable.
+ */
 interface RecentPeer extends ServiceRef {
   readonly figures: TrafficFigures | null | undefined
 }
@@ -58,14 +64,16 @@ interface RecentPeer extends ServiceRef {
 export interface ObservedCalls {
   readonly callers: readonly RecentPeer[]
   readonly callees: readonly RecentPeer[]
-  /** Whether there were calls of services that the token may not read. */
+  /** Whether some calls involve services that the ACL token cannot read. */
   readonly hasHiddenCalls: boolean
   readonly coverage: readonly TrafficCoverage[]
   readonly isLoading: boolean
   readonly error: RequestError | undefined
 }
 
-/** Watches a service's calls. It looks back an hour, so that a rare caller does not come and go. */
+/**
+ * Watches a service's calls. Uses a one-hour window, so that infrequent callers do not keep appearing and disappearing.
+ */
 export function useObservedCalls(service: ServiceRef): ObservedCalls {
   const query = { service: service.name, datacenter: service.datacenter }
   const [hour, minute] = [useTraffic({ ...query, window: '1h' }), useTraffic({ ...query, window: '1m' })]

@@ -35,14 +35,14 @@ const TABS = {
 type ServiceTab = keyof typeof TABS
 const SERVICE_TABS: readonly ServiceTab[] = ['instances', 'topology', 'traffic', 'routing', 'intentions', 'tags']
 const GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'traffic', 'tags']
-/** Calls through a terminating gateway count as traffic of its linked services. */
+/** A terminating gateway has no traffic tab, because its calls are attributed to its linked services. */
 const TERMINATING_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'tags']
 /** A mesh gateway serves every mesh service, so it has no linked services tab. */
 const MESH_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'tags']
 
 /**
  * Shows a service.
- * @param props.tab - the tab's URL segment, including Consul's names; defaults to the instances
+ * @param props.tab - the tab's URL segment (Consul's tab names work too); defaults to the instances
  */
 export function ServicePage({ datacenter, service, tab }: ServiceProps & { readonly tab: string }) {
   // Poll instead of blocking, because every catalog change would wake a blocking query.

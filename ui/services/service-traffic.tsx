@@ -1,5 +1,5 @@
 /**
- * The traffic tab: charts of the calls that a service received and made, and the figures of each caller and callee.
+ * The traffic tab: charts of the calls that a service received and made, and the metrics of each caller and callee.
  */
 import { useState } from 'preact/hooks'
 import { type NamespaceLookup, useNamespaces } from '../intentions/namespaces.ts'
@@ -28,7 +28,7 @@ import { coverageAbout, type Peer, peersOf, type ServiceRef } from './observed-c
 import { ServiceName } from './service-name.tsx'
 import { TrafficCharts } from './traffic-charts.tsx'
 
-/** One minute has too few steps for a chart. */
+/** The time window options, without "last minute", which has too few data points for a chart. */
 const PERIOD: ListFilter = {
   ...TRAFFIC_WINDOW,
   options: Object.fromEntries(Object.entries(TRAFFIC_WINDOW.options).filter(([value]) => value !== '1m')),

@@ -29,7 +29,10 @@ interface Neighbour extends ServiceRef {
   readonly namespace?: string | undefined
   readonly health: Health
   readonly pair: ServicePair
-  /** The traffic of the last minute; null if there was some only earlier, and undefined if none was observed. */
+  /**
+   * Traffic metrics for the last minute. Null if there were calls in the last hour but not in the last minute;
+   * undefined if no calls were observed.
+   */
   readonly figures?: TrafficFigures | null | undefined
 }
 
@@ -40,7 +43,7 @@ interface TopologyProps {
   readonly live: Live<readonly ServiceSummary[]>
 }
 
-/** Draws the calls that proxies reported in the last hour, and the upstreams that sidecars are registered with. */
+/** Draws the calls that proxies reported in the last hour, plus the explicit upstreams in sidecar registrations. */
 export function Topology({ datacenter, service, live }: TopologyProps) {
   const observed = useObservedCalls({ name: service, datacenter })
   return (
@@ -73,7 +76,10 @@ interface CallsProps extends Omit<TopologyProps, 'live'> {
   readonly observed: ObservedCalls
 }
 
-/** With more names than this, the page requests all services of a datacenter, so that the URL stays short. */
+/**
+ * Maximum number of service names in one query. Above this limit, the page requests all services of the datacenter
+ * instead, so that the URL stays short.
+ */
 const MAX_NAMES_IN_QUERY = 40
 
 function Calls({ datacenter, service, near, observed }: CallsProps) {
@@ -154,7 +160,10 @@ function distinct(services: readonly ServiceRef[]): readonly ServiceRef[] {
   return services.filter((one, index) => services.findIndex((other) => isSameService(one, other)) === index)
 }
 
-/** An upstream without a datacenter is in the same datacenter as the calling service. */
+/**
+ * Converts registered upstreams to service references. An upstream without a datacenter is in the same datacenter as
+ * the calling service.
+ */
 function calleesOf(calls: ServiceSummary['Calls'], from: string): readonly ServiceRef[] {
   return calls.map(({ Name, Datacenter }) => ({ name: Name, datacenter: Datacenter || from }))
 }
@@ -248,7 +257,10 @@ export function TopologyDiagram({
   )
 }
 
-/** Such neighbours come first, so that they are not among those behind "Show more". */
+/**
+ * Whether calls to or from a neighbour are denied or have a critical error rate. These neighbours are sorted first, so
+ * that they are not hidden behind "Show more".
+ */
 function hasFailingCalls({ figures }: Neighbour): boolean {
   return figures ? figures.Denied > 0 || trafficHealth(figures) === 'critical' : false
 }

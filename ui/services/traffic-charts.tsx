@@ -16,9 +16,9 @@ import type { TrafficFigures, TrafficStep } from '../server/traffic.ts'
 
 interface TrafficChartsProps {
   readonly steps: readonly TrafficStep[]
-  /** The figures of the whole period. */
+  /** The metrics aggregated over the whole period. */
   readonly total: TrafficFigures
-  /** When collection began. Earlier steps are unknown rather than idle, so they are left blank. */
+  /** When traffic collection began. Earlier intervals have no data, so they are left blank instead of drawn as zero. */
   readonly sinceMs: number
 }
 
@@ -27,7 +27,10 @@ type Reading = (figures: TrafficFigures, seconds: number) => number | null
 const orNoFigure = (format: (value: number) => string) => (value: number | null) =>
   value === null ? NO_FIGURE : format(value)
 
-/** Shows the request charts if there were requests, and otherwise those of TCP traffic. */
+/**
+ * Shows charts of request rate, errors and latency. If there were no requests, shows charts of TCP connections and
+ * throughput instead.
+ */
 export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
   const line = (name: string, look: ChartLine['look'], read: Reading): ChartLine => ({
     name,

@@ -1,5 +1,6 @@
 /**
- * The dialog of one call: its figures and, if it was denied, the intention that would allow it.
+ * The details dialog for the traffic between two services. Shows the metrics and, if calls were denied, a form for an
+ * intention that allows them.
  */
 import { useState } from 'preact/hooks'
 import { useDecisions } from '../intentions/decisions.ts'
@@ -20,7 +21,8 @@ interface CallDialogProps {
 
 export function CallDialog(props: CallDialogProps) {
   const { call, onClose } = props
-  // The dialog must not change its kind under the user when the denials leave the period.
+  // Decide only once, when the dialog opens, so that the intention form does not vanish when the denied calls age out
+  // of the time window.
   const [isDenied] = useState(call.figures.Denied > 0 && call.from.service !== '')
   if (isDenied) return <DeniedCall {...props} />
   return (
@@ -32,9 +34,11 @@ export function CallDialog(props: CallDialogProps) {
 
 function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDialogProps) {
   const pair = { source: from.service, sourceDatacenter: from.datacenter, destination: to.service }
-  // The callee's datacenter enforces intentions, and its default policy may differ from that of the page's.
+  // Evaluate intentions in the callee's datacenter, which enforces them. The datacenter selected in the UI may have a
+  // different default policy.
   const decision = useDecisions(to.datacenter, [pair])(pair)
-  // The form starts from the intention that it is first rendered with, and stays open while a decision reloads.
+  // Render nothing until the intention decision has loaded, because the form takes its initial values from the first
+  // render. After that, keep the form open even while the decision reloads.
   const [isLoaded, setLoaded] = useState(false)
   if (!isLoaded && decision.verdict === 'asking') return null
   if (!isLoaded) setLoaded(true)
@@ -42,16 +46,20 @@ function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDi
     <EdgeIntention datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
       {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
       {figures.Requests === 0 && decision.verdict === 'denied' && (
-        <p>The caller of a denied TCP connection may be forged. Allow it only if you expect this call.</p>
+        <p>The caller’s identity on a denied TCP connection may be forged. Allow it only if you expect this call.</p>
       )}
       <Figures figures={figures} />
     </EdgeIntention>
   )
 }
 
-/** The entry that allows a call in a ServiceIntentions resource, which the UI cannot edit. */
+/**
+ * Shows the YAML that the user must add to a ServiceIntentions resource to allow a call. The UI cannot edit Kubernetes
+ * resources itself.
+ */
 function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
-  // A source without a namespace would be taken to be in the destination's.
+  // If only the destination has a namespace, write `default` for the source explicitly. In ServiceIntentions, an
+  // omitted source namespace means the destination's namespace.
   const namespace = from.namespace ?? (to.namespace === undefined ? undefined : DEFAULT_NAMESPACE)
   const fields = { name: localName(from.service, from.namespace), namespace, datacenter: from.datacenter }
   const lines = Object.entries(fields).flatMap(([name, value]) => (value ? [`${name}: ${JSON.stringify(value)}`] : []))
@@ -67,7 +75,7 @@ function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
   )
 }
 
-/** Lists the figures that apply to the traffic. */
+/** Lists the traffic metrics, omitting those that are zero or unavailable. */
 function Figures({ figures }: { readonly figures: TrafficFigures }) {
   const seconds = secondsOf(figures)
   const { Requests, Errors, Denied, Connections, FailedConnections, OpenConnections, BytesSent, BytesReceived } =

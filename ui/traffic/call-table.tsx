@@ -1,5 +1,6 @@
 /**
- * The calls as a table, which has everything that the graph groups or leaves out.
+ * The table on the Traffic page. It lists every pair of caller and callee, including the pairs that the graph groups or
+ * omits.
  */
 import { useMemo, useState } from 'preact/hooks'
 import { type ListFilter, selectedValue } from '../parts/search.tsx'
@@ -21,7 +22,7 @@ export const SORT: ListFilter = {
   label: 'Sort',
   options: { problems: 'problems first', name: 'by name', volume: 'busiest first', latency: 'slowest first' },
 }
-/** The calls arrive sorted by name, which breaks ties. */
+/** The sort key for each sort option. The input is already sorted by name, so ties stay in name order. */
 const ORDERS: Readonly<Record<string, (call: Call) => number>> = {
   problems: ({ figures }) => rankOf(figures),
   volume: ({ figures }) => -volumeOf(figures),

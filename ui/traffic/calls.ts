@@ -1,20 +1,20 @@
 /**
- * The rows of the Traffic page: one call for each caller and callee, and the filters that select among them.
+ * The rows of the Traffic page: one `Call` for each pair of caller and callee, and the filters for those rows.
  */
 import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
 import { trafficHealth } from '../parts/traffic-figures.ts'
 import type { TrafficEdge, TrafficFigures } from '../server/traffic.ts'
 
-/** Stands for the callers that the token may not read. */
+/** The label shown in place of callers that the ACL token cannot read. */
 export const HIDDEN_CALLERS = 'hidden callers'
 
-/** One end of a call: a service in a datacenter. */
+/** A caller or callee: a service in a datacenter. */
 export interface CallEnd {
   /** `<datacenter>/<service>`, as in the page's `focus` parameter. */
   readonly key: string
   /** `<datacenter>/<namespace>`, as in the page's `source` and `destination` parameters. */
   readonly groupKey: string
-  /** The qualified name; empty for hidden callers. */
+  /** The service name, including any namespace prefix. Empty for callers that the ACL token cannot read. */
   readonly service: string
   readonly namespace: string | undefined
   readonly datacenter: string
@@ -52,29 +52,30 @@ export function byKey(left: { readonly key: string }, right: { readonly key: str
   return left.key < right.key ? -1 : left.key > right.key ? 1 : 0
 }
 
-/** Names both ends of a call for people: "web in dc1 to prod/api in dc2". */
+/** Formats the caller and callee for display: "web in dc1 to prod/api in dc2". */
 export function callText({ from, to }: { readonly [end in 'from' | 'to']: Pick<CallEnd, 'label' | 'datacenter'> }) {
   return `${from.label} in ${from.datacenter} to ${to.label} in ${to.datacenter}`
 }
 
-/** How traffic is drawn, most urgent first. */
+/** Severity levels of traffic, most severe first. Each is also the CSS class that the graph uses. */
 export const LOOKS = ['critical', 'denied', 'warning', 'passing'] as const
 export type Look = (typeof LOOKS)[number]
 
 export function lookOf(figures: TrafficFigures): Look {
   const health = trafficHealth(figures)
-  // A denied call can be an error to its caller until the callee's report arrives, so a few errors must not hide denials.
+  // Report `critical` only if errors outnumber denials. A denied call can be counted as an error until the callee's
+  // proxy reports the denial, and those temporary errors must not hide the `denied` status.
   if (health === 'critical' && figures.Errors + figures.FailedConnections > figures.Denied) return health
   if (figures.Denied > 0) return 'denied'
   return health === 'warning' ? health : 'passing'
 }
 
-/** Ranks traffic by urgency; the most urgent has the lowest rank. */
+/** Returns a sort key for the traffic's severity, where 0 is the most severe. */
 export function rankOf(figures: TrafficFigures): number {
   return LOOKS.indexOf(lookOf(figures))
 }
 
-/** The number of requests or connections, by which calls are compared. */
+/** The number of requests or connections, used to sort calls by volume. */
 export function volumeOf({ Requests, Connections, OpenConnections, Denied }: TrafficFigures): number {
   return Math.max(Requests, Connections, OpenConnections, Denied)
 }
@@ -85,16 +86,16 @@ export interface CallFilter {
   readonly text: string
   readonly namespace: string
   readonly datacenter: string
-  /** The key of a service. */
+  /** Show only calls to or from this service, given as `<datacenter>/<service>`. */
   readonly focus: string
-  /** The group keys of the caller and of the callee. */
+  /** `source` filters by caller and `destination` by callee. Both have the form `<datacenter>/<namespace>`. */
   readonly source: string
   readonly destination: string
-  /** `errors`, `denied` or `remote`. */
+  /** Show only calls that failed (`errors`), were denied (`denied`) or cross datacenters (`remote`). */
   readonly only: string
 }
 
-/** Whether a service is in the namespace and the datacenter that the filter asks for. */
+/** Whether a service is in the namespace and the datacenter that the filter selects. */
 export function isInScope(end: CallEnd, { namespace, datacenter }: CallFilter): boolean {
   return (
     (namespace === '' || (end.service !== '' && (end.namespace ?? DEFAULT_NAMESPACE) === namespace)) &&
@@ -102,7 +103,7 @@ export function isInScope(end: CallEnd, { namespace, datacenter }: CallFilter): 
   )
 }
 
-/** Selects the calls of which one end matches the filter. */
+/** Returns the calls whose caller or callee matches the filter. */
 export function filterCalls(calls: readonly Call[], filter: CallFilter): readonly Call[] {
   const { text, focus, source, destination, only } = filter
   const matches = (end: CallEnd) =>

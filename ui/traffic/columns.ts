@@ -8,14 +8,18 @@ export interface Link {
   readonly to: string
 }
 
-/** Calls that all go to the right are easier to follow, which is worth this many columns of scrolling. */
+/**
+ * How many columns the graph may exceed `maxColumns` by, so that its calls run from left to right. That layout is
+ * easier to read, even if it needs some scrolling.
+ */
 const EXTRA_COLUMNS = 2
 
 /**
  * Puts each node to the right of its callers, except where a call closes a cycle. If that takes too many columns,
- * each node is put to the right of its nearest caller only, and the last of `maxColumns` takes the rest.
+ * each node is put to the right of its nearest caller only, and nodes that would fall beyond `maxColumns` go in the
+ * last column.
  *
- * @returns the column of each node, from 0, without empty columns
+ * @returns each node's zero-based column index; no column is left empty
  */
 export function columnsOf(nodes: readonly string[], links: readonly Link[], maxColumns: number): Map<string, number> {
   const callees = Map.groupBy(
@@ -24,7 +28,8 @@ export function columnsOf(nodes: readonly string[], links: readonly Link[], maxC
   )
   const calleesOf = (node: string) => (callees.get(node) ?? []).map(({ to }) => to)
   const called = new Set(nodes.flatMap(calleesOf))
-  // Start at the entry points, and in a cycle at the node with the most callees.
+  // Start the traversal at nodes that have no callers. A cycle may have no such node; then start at the node with the
+  // most callees.
   const starts = nodes.toSorted(
     (left, right) =>
       Number(called.has(left)) - Number(called.has(right)) || calleesOf(right).length - calleesOf(left).length,
@@ -42,15 +47,19 @@ export function columnsOf(nodes: readonly string[], links: readonly Link[], maxC
   return columns
 }
 
-/** A column of one band may have this many nodes before other columns are preferred. */
+/**
+ * Once a column has more than this many nodes from one datacenter, additional nodes are moved to emptier columns if
+ * possible.
+ */
 const SHORT_COLUMN = 6
 
 /**
- * Moves groups of nodes that have no link to the others into emptier columns. The most urgent edges of a large mesh are
- * mostly unconnected, and would otherwise all start in the first column.
+ * Shifts each connected component of the graph to the right if the columns there are emptier. For a large mesh, only
+ * the most severe edges are drawn. Those edges are mostly unconnected, so without this step they would all start in the
+ * first column.
  *
- * @param bands - the band of each node
- * @param fitting - the number of columns that need no scrolling
+ * @param bands - each node's datacenter, which is drawn as a horizontal band
+ * @param fitting - the number of columns that fit without scrolling
  */
 export function spreadOut(
   columns: ReadonlyMap<string, number>,

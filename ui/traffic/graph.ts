@@ -7,9 +7,12 @@ import { sumOfFigures } from '../parts/traffic-figures.ts'
 import type { TrafficFigures } from '../server/traffic.ts'
 import { byKey, type Call, type CallEnd, type CallFilter, isInScope, rankOf, volumeOf } from './calls.ts'
 
-/** With more edges, lines cross too often to follow. */
+/** Maximum number of edges drawn. With more edges, lines cross too often to follow. */
 const MAX_EDGES = 40
-/** The limit if there are only namespaces. Most of them call each other, so their lines cross much more often. */
+/**
+ * Maximum number of edges drawn when every node is a namespace. The limit is lower because most namespaces call each
+ * other, so their lines cross much more often.
+ */
 const MAX_OVERVIEW_EDGES = 24
 
 /** A service, or the services of one namespace in one datacenter. */
@@ -18,10 +21,13 @@ export interface GraphNode {
   readonly datacenter: string
   readonly label: string
   readonly isGroup: boolean
-  /** The service; for a group, one of its services. */
+  /** The service that this node represents. For a namespace node, any one service in the namespace. */
   readonly end: CallEnd
   readonly services: ReadonlySet<string>
-  /** The selected calls to the node, including those within a group and those that are not drawn. */
+  /**
+   * All inbound calls that match the page's filters, including calls within a namespace node and calls that are not
+   * drawn.
+   */
   readonly received: readonly Call[]
 }
 
@@ -34,7 +40,10 @@ export interface GraphEdge {
   readonly figures: TrafficFigures
 }
 
-/** Nodes and edges are sorted by key, so that the layout does not depend on the figures. */
+/**
+ * The traffic graph to draw. Nodes and edges are sorted by key, so that the layout stays stable when the metrics
+ * change.
+ */
 export interface Graph {
   readonly nodes: readonly GraphNode[]
   readonly edges: readonly GraphEdge[]
@@ -46,7 +55,8 @@ export interface Graph {
  * Builds the graph of the selected calls.
  *
  * @param grouping - `services`, `namespaces`, or `auto` to group only if there are too many calls
- * @param drawn - the keys of the edges on the screen, which stay unless more urgent ones need their place
+ * @param drawn - the keys of the edges currently displayed. These edges remain in the graph unless edges with a higher
+ *   severity displace them.
  */
 export function graphOf(
   calls: readonly Call[],
@@ -65,7 +75,8 @@ export function graphOf(
     )
     .slice(0, isOverview ? MAX_OVERVIEW_EDGES : MAX_EDGES)
   const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
-  // A group can have calls only within itself, and so no edge. An overview keeps every group as a way to its services.
+  // Also draw a namespace node that has no edges if its services call each other. If the graph shows only namespaces,
+  // draw such nodes even without internal calls, so that the user can click through to their services.
   const alone = nodes
     .filter((node) => node.isGroup && !linked.has(node))
     .filter(({ received }) => isOverview || received.some(({ from, to }) => from.groupKey === to.groupKey))
@@ -79,7 +90,10 @@ export function graphOf(
   }
 }
 
-/** Decides which services are drawn as part of their namespace. What the user has asked to see is never grouped. */
+/**
+ * Decides which services are collapsed into a namespace node. Services that the user selected, directly or by
+ * namespace, are never collapsed.
+ */
 function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: string): (end: CallEnd) => boolean {
   const isAskedFor = (end: CallEnd) =>
     end.key === filter.focus ||

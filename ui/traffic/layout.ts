@@ -2,27 +2,31 @@
  * The geometry of the traffic graph, in pixels: a horizontal band for each datacenter, and columns from callers to
  * callees.
  *
- * Nothing can overlap. A node has a row for each edge that enters it, with room for the edge's label, and an edge that
- * passes a column has a track of its own there. The result depends on the names only, so changing figures move nothing.
+ * The layout reserves space so that nothing overlaps. Each node has one row per inbound edge, with room for the edge's
+ * label. An edge that crosses a column runs through a lane, which is a gap reserved between that column's nodes.
+ * Positions depend only on which nodes and edges exist, so they do not move when the metrics change.
  */
 import { localName } from '../intentions/namespaces.ts'
 import { columnsOf, spreadOut } from './columns.ts'
 import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 
-/** The width of the area before a node that holds the labels, and the height of one label's row. */
+/** The width of the edge label area to the left of a node, and the height of one label's row. */
 export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 42]
 export const ARROW_WIDTH = 7
 const [NODE_WIDTH, NODE_HEIGHT, TALL_NODE_HEIGHT, LANE_HEIGHT] = [136, 46, 64, 2]
-/** The distance between the lines in one lane. */
+/** The vertical distance between parallel edges that cross a column together. */
 const TRACK_GAP = 6
-/** A longer name may need a second line. */
+/** A service name longer than this may wrap, so it gets a taller node. */
 const CHARACTERS_PER_LINE = 12
-/** The range of the width between columns, in which lines curve. */
+/** Minimum and maximum width of the gap between columns, where edges curve. */
 const [MIN_BEND, MAX_BEND] = [42, 200]
-/** How far the shortest turn swings out, and the height from which a turn takes most of its gap. */
+/**
+ * The shape of the U-turns in edges that run backwards. `MIN_SWING` is the minimum horizontal bulge of a U-turn. A
+ * U-turn taller than `LONG_TURN` bulges across most of the gap between columns.
+ */
 const [MIN_SWING, LONG_TURN] = [22, 500]
 const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [16, 36, 10, 12]
-/** The graph may scroll sideways rather than have fewer columns. */
+/** The layout may always use this many columns, even if the graph must then scroll horizontally. */
 const MIN_COLUMNS = 4
 
 export interface Box {
@@ -42,22 +46,25 @@ export interface Route {
 export interface Layout {
   readonly width: number
   readonly height: number
-  /** Where the first column starts. Only horizontal lines pass a column, so a band's title is free of lines there. */
+  /**
+   * The x position of the first column. Datacenter titles are placed here, because edges run only horizontally within a
+   * column and so cannot cross a title.
+   */
   readonly left: number
   readonly bands: readonly { readonly datacenter: string; readonly top: number; readonly height: number }[]
-  /** By node key, in reading order: datacenter, column, row. */
+  /** Each node's bounding box, by node key. Ordered by datacenter, then column, then row. */
   readonly boxes: ReadonlyMap<string, Box>
-  /** By edge key. */
+  /** Each edge's path, by edge key. */
   readonly routes: ReadonlyMap<string, Route>
 }
 
-/** A place in a column, for a node or for a lane. */
+/** Vertical space in a column, reserved for either a node or a lane (a gap through which edges cross the column). */
 interface Slot {
   readonly datacenter: string
   readonly column: number
   height: number
   readonly neighbours: Slot[]
-  /** For a lane, the callee of each edge in it. */
+  /** If this slot is a lane: the destination node of each edge that passes through the lane. */
   readonly callees: Slot[]
   /** The vertical centre. */
   y: number
@@ -65,7 +72,7 @@ interface Slot {
 
 /**
  * Lays out a graph.
- * @param datacenters - the order of the bands
+ * @param datacenters - the datacenter names, in top-to-bottom order
  * @param available - the width to fill; the result is wider if the columns do not fit
  */
 export function layOut(graph: Graph, datacenters: readonly string[], available: number): Layout {
@@ -79,7 +86,8 @@ export function layOut(graph: Graph, datacenters: readonly string[], available: 
   const count = Math.max(0, ...columns.values()) + 1
   const bands = arrange(slots, datacenters, count)
 
-  // The first column needs room for labels only if a call returns to it, and the last only if a call leaves it.
+  // Add a left margin for edge labels only if an edge ends in the first column. Add a right margin for U-turns only if
+  // an edge starts in the last column.
   const before = graph.edges.some(({ to }) => columns.get(to.key) === 0) ? LABEL_WIDTH + MIN_BEND / 2 : 0
   const after = graph.edges.some(({ from }) => columns.get(from.key) === count - 1) ? MIN_BEND / 2 : 0
   const fixed = 2 * PADDING + before + after + count * NODE_WIDTH + (count - 1) * LABEL_WIDTH
@@ -112,7 +120,10 @@ function newSlot(datacenter: string, column: number, height: number): Slot {
   return { datacenter, column, height, neighbours: [], callees: [], y: 0 }
 }
 
-/** Creates the slots, and for each edge the chain of slots from its caller through lanes to its callee. */
+/**
+ * Creates a slot for each node and lane. Also lists the slots that each edge visits: the caller, a lane in each column
+ * that the edge crosses, and the callee.
+ */
 function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) {
   const nodeSlots = new Map<GraphNode, Slot>()
   for (const node of nodes) {
@@ -186,7 +197,10 @@ function heightOf(slots: readonly Slot[]): number {
   return slots.reduce((sum, { height }) => sum + height + SPACING, -SPACING)
 }
 
-/** Puts slots as near to their wanted positions as they fit. Slots that collide form a block around their mean. */
+/**
+ * Places a column's slots as close as possible to their preferred y positions. Slots that would overlap are stacked
+ * into a block, centred on their mean preferred position.
+ */
 function stack(wanted: readonly { slot: Slot; y: number }[], start: number, end: number): void {
   const blocks: { slots: Slot[]; sum: number; top: number }[] = []
   for (const { slot, y } of wanted.toSorted((left, right) => left.y - right.y)) {
@@ -210,13 +224,19 @@ function stack(wanted: readonly { slot: Slot; y: number }[], start: number, end:
   }
 }
 
-/** The height at which the edge to a callee passes a lane. Tracks are in the order of their callees. */
+/**
+ * Returns the y position at which the edge to `callee` runs through a lane. Edges in a lane have the same vertical
+ * order as their callees.
+ */
 function trackOf({ y, callees }: Slot, callee: Slot): number {
   const track = callees.toSorted((left, right) => left.y - right.y).indexOf(callee)
   return y + (track - (callees.length - 1) / 2) * TRACK_GAP
 }
 
-/** Draws a chain. A call that does not go to the right turns into its lanes, runs left, and turns again to its callee. */
+/**
+ * Builds an edge's SVG path through the slots in `chain`. If the callee is not to the right of the caller, the path
+ * makes a U-turn, runs left, and makes a second U-turn into the callee.
+ */
 function pathOf(
   chain: readonly Slot[],
   endY: number,
@@ -235,7 +255,7 @@ function pathOf(
     const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + NODE_WIDTH]
     const [entry, exit] = heading === 1 ? [left, right] : [right, left]
     const nextY = isLast ? endY : trackOf(slot, callee)
-    // A longer turn swings wider, so that turns in one gap nest instead of merging.
+    // Make taller U-turns wider, so that U-turns between the same two columns nest instead of overlapping.
     const room = roomAfter(heading === 1 ? slot.column - 1 : slot.column)
     const swing = Math.round(MIN_SWING + (room - MIN_SWING) * Math.tanh(Math.abs(nextY - y) / LONG_TURN))
     const control = isTurn ? x - heading * swing : (x + entry) / 2

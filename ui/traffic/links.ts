@@ -1,10 +1,14 @@
 /**
- * The URLs by which the Traffic page narrows its view. They are links, so the browser's Back button widens it again.
+ * Builds the drill-down URLs of the Traffic page. Drilling down uses links, so that the browser's Back button returns
+ * to the previous view.
  */
 import { currentRoute, pathTo } from '../parts/router.ts'
 import { withQuery } from '../server/request.ts'
 
-/** The Traffic page with other filters, and the current period and sort order. */
+/**
+ * Returns the URL of the Traffic page with the given filters. Preserves the current time window, sort order and `only`
+ * filter.
+ */
 export function trafficUrl(filters: Readonly<Record<string, string | undefined>> = {}): string {
   const { datacenter, query } = currentRoute.value
   const kept = Object.fromEntries(['window', 'sort', 'only'].map((name) => [name, query.get(name) ?? undefined]))

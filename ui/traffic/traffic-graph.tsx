@@ -1,5 +1,5 @@
 /**
- * The traffic graph. Nodes and edge labels are links and buttons above an SVG that has only the lines.
+ * The traffic graph. Nodes and edge labels are HTML links and buttons, layered over an SVG that draws the lines.
  */
 import { Fragment } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
@@ -22,19 +22,22 @@ import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 import { ARROW_WIDTH, type Box, LABEL_WIDTH, layOut, ROW_HEIGHT, type Route } from './layout.ts'
 import { trafficUrl } from './links.ts'
 
-/** A graph that is too wide shrinks to this scale, and then scrolls. */
+/** Minimum zoom factor. A graph that is still too wide at this scale scrolls horizontally. */
 const MIN_ZOOM = 0.85
-/** With more edges, a line is hard to follow back, so its label names the caller. */
+/** If the graph has more edges than this, edge labels include the caller's name, because lines become hard to trace. */
 const MAX_PLAIN_EDGES = 12
-/** A taller node has its name at the top, since its middle may be off the screen. */
+/** A node taller than this many pixels shows its name at the top, since its middle may be off the screen. */
 const MAX_CENTERED_HEIGHT = 400
-/** The border of a band and the padding of its title. */
+/**
+ * The border width of a datacenter's band plus its title's padding, in pixels. Used to align the title with the first
+ * column.
+ */
 const BAND_TITLE_INSET = 5
 
 interface TrafficGraphProps {
   readonly graph: Graph
   readonly datacenters: readonly string[]
-  /** The figures of all calls to each service, by its key. */
+  /** Each service's total inbound traffic, keyed by `<datacenter>/<service>`. */
   readonly totals: ReadonlyMap<string, TrafficFigures>
   readonly focus: string
   readonly onOpen: (call: Call) => void
@@ -46,7 +49,8 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
   useLayoutEffect(() => {
     const measure = () => setAvailable(frame.current?.clientWidth ?? 0)
     measure()
-    // The width also changes when the page gets a scroll bar.
+    // Observe the element instead of the window, because the available width also changes when the page gets a scroll
+    // bar.
     const observer = new ResizeObserver(() => requestAnimationFrame(measure))
     if (frame.current !== null) observer.observe(frame.current)
     return () => observer.disconnect()
@@ -65,7 +69,7 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
   }
   const nodes = new Map(graph.nodes.map((node) => [node.key, node]))
   const busiest = Math.max(1, ...graph.edges.map(({ figures }) => volumeOf(figures)))
-  // Later lines cover earlier ones where they cross.
+  // Sort the highlighted and most severe edges last, so that they are painted on top where lines cross.
   const lines = graph.edges.toSorted(
     (left, right) => Number(lit.has(left)) - Number(lit.has(right)) || rankOf(right.figures) - rankOf(left.figures),
   )
@@ -121,7 +125,7 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
 }
 
 type Events = Readonly<Record<'onPointerEnter' | 'onPointerLeave' | 'onFocus' | 'onBlur', () => void>> & {
-  /** Whether the element is an end or the label of a highlighted line. */
+  /** Whether the element is the caller, callee or label of a highlighted edge. */
   readonly 'data-lit': boolean
 }
 
@@ -129,7 +133,7 @@ function styleOf({ left, top, width, height }: Box) {
   return { left: `${left}px`, top: `${top}px`, width: `${width}px`, height: `${height}px` }
 }
 
-/** The most urgent problem of some traffic, in a few characters; empty if there is none. */
+/** A short label for the traffic's most severe problem, such as "3 denied"; empty if there is none. */
 function problemText(figures: TrafficFigures): string {
   if (lookOf(figures) === 'denied') return `${amountText(figures.Denied)} denied`
   const share = errorShare(figures)
@@ -157,7 +161,8 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
   }
   const where = <span class="unseen"> in {datacenter}, </span>
   if (isGroup) {
-    // In a sum, a busy service would hide the failures of a quiet one.
+    // Check each call separately. In the namespace's total error rate, a busy service would mask the failures of a
+    // low-traffic service.
     const troubled = received.filter(({ figures }) => lookOf(figures) !== 'passing')
     const isCritical = troubled.some(({ figures }) => lookOf(figures) !== 'warning')
     const count = new Set(troubled.map(({ to }) => to.key)).size
@@ -200,7 +205,10 @@ interface EdgeLabelProps {
   readonly onOpen: (call: Call) => void
 }
 
-/** The rate above the line and the problem or the caller below it. One call opens its details; several open their own graph. */
+/**
+ * An edge's label: the request rate above the line, and a problem or the caller's name below it. A click opens the
+ * details dialog or, if the edge combines several service pairs, a graph of just those pairs.
+ */
 function EdgeLabel({ edge, route: { x, y }, namesCaller, events, onOpen }: EdgeLabelProps) {
   const { from, to, calls, figures } = edge
   const description = `${callText(edge)}: ${figuresText(figures)}`

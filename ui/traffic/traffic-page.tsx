@@ -39,7 +39,8 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   const datacenters = useDatacenters()
   const { filter, choices } = filterOf(calls, datacenters)
   const isDenied = live.isPartial === true && calls.length === 0
-  // The dialog is kept here, so that it stays open when the last call leaves the period.
+  // Store the dialog's state at page level, so that the dialog stays open even if all calls age out of the time window
+  // and the graph unmounts.
   const [opened, setOpened] = useState<Call>()
   return (
     <Page title="Traffic" datacenter={datacenter}>
@@ -67,7 +68,9 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   )
 }
 
-/** Reads the filters from the URL. A selected namespace or datacenter remains an option while it has no traffic. */
+/**
+ * Reads the filters from the URL. A selected namespace or datacenter stays in its dropdown even if it has no traffic.
+ */
 function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
   const parameter = (name: string) => currentRoute.value.query.get(name) ?? ''
   const namespace = parameter('namespace').replace(ANY_NAMESPACE, '')
@@ -95,13 +98,17 @@ function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
   return { filter, choices: choices.filter((choice) => choice !== undefined) }
 }
 
-/** A server loses its traffic when it restarts. */
+/**
+ * Warns if a server started collecting traffic data partway through the time window. This happens after a restart,
+ * which discards the server's traffic data.
+ */
 function LateStart({ summary: { Datacenters, StartMs } }: { readonly summary: TrafficSummary }) {
   const late = (Datacenters ?? []).filter(({ SinceMs }) => SinceMs > StartMs).map(({ Datacenter }) => Datacenter)
   if (late.length === 0) return null
   return (
     <p class="soft said">
-      Servers of <bdi>{late.join(', ')}</bdi> started to collect during this period, so earlier calls may be missing.
+      Servers of <bdi>{late.join(', ')}</bdi> started to collect traffic data during this period, so earlier calls may
+      be missing.
     </p>
   )
 }
@@ -144,7 +151,8 @@ function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
       ),
     [summary],
   )
-  // The selected service comes first, because its callers elsewhere could fill the screen.
+  // Draw the selected service's datacenter at the top, so that callers in other datacenters cannot push the service off
+  // the screen.
   const bands = [...new Set([filter.focus.split('/')[0] ?? '', ...datacenters])]
   return (
     <>
@@ -193,7 +201,7 @@ interface SelectionProps {
   readonly totals: ReadonlyMap<string, TrafficFigures>
 }
 
-/** Names the filters that were set in the graph, since the search bar does not show them. */
+/** Shows the filters that the user set by clicking in the graph, since the search bar does not show them. */
 function Selection({ filter: { focus, source, destination }, calls, totals }: SelectionProps) {
   if (focus + source + destination === '') return null
   const split = (key: string) => [key.slice(0, key.indexOf('/')), key.slice(key.indexOf('/') + 1)] as const
