@@ -38,20 +38,20 @@ export const SERIAL_BLOCK_SIZE = 256
 const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
-/** What the primary knows about the members of the federation, from their reports. */
+/** The primary's view of the federation's members (datacenters), based on the trust reports that they send. */
 export interface MemberFacts {
   /**
-   * Whose proxies trust a root: those of `all` members, those of all `reporting` members while other members never
-   * report, or only `some`.
+   * Returns how widely proxies trust a root. `all`: in every member datacenter. `reporting`: in every member that sends
+   * reports, but some members never send any. `some`: not yet in every member that sends reports.
    */
   trustOf(rootId: string): 'all' | 'reporting' | 'some'
   /** Whether a member uses a root: `yes`, `no`, or `unknown` because a member never reports. */
   useOf(rootId: string): 'yes' | 'no' | 'unknown'
   /** Returns the key IDs of the CAs that a member's servers and proxies use. */
   keyIdsInUse(datacenter: string): readonly string[]
-  /** Whether a server of any member runs a release of Hanse that does not know named intermediates. */
+  /** Whether a server of any member runs a release of Hanse that does not support intermediates with a subject name. */
   hasEarlierRelease(): boolean
-  /** Enters a datacenter that the record does not have yet. */
+  /** Returns the trust record with the datacenter added as a member, if it is not listed yet. */
   registered(trust: FederationTrust, datacenter: string): FederationTrust
 }
 
@@ -63,13 +63,13 @@ export interface CAStepContext {
   /** This datacenter's copy of the trust record. */
   readonly trust?: FederationTrust | undefined
   readonly members?: MemberFacts | undefined
-  /** Set if the operator supplies the root in files. Has no signer while the files are unusable. */
+  /** Set if the operator supplies the root in files. `signer` is undefined while the files are unusable. */
   readonly files?: { readonly signer?: Signer | undefined } | undefined
 }
 
 /**
  * This datacenter's CA certificate and key: the root in the primary, an intermediate in a secondary. It signs leaf
- * certificates unless there is a `Staging.issuer`.
+ * certificates, unless the primary has a separate intermediate for that purpose (`Staging.issuer`).
  */
 export interface SigningAuthority {
   readonly signer: Signer
@@ -96,7 +96,7 @@ export interface StoredCA {
   readonly nextSerial: number
   /** The time at which each root stops being trusted, in Unix milliseconds, by root ID. */
   readonly pruneAtMs: Readonly<Record<string, number>>
-  /** The text of the trust secret in staging.ts. */
+  /** The serialized `Staging` state (see staging.ts). It contains private keys. */
   readonly staging?: string
 }
 
@@ -115,7 +115,10 @@ export type CAEffect =
   | Reply
   /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
-  /** Written together with the step's `store` effect, and only if the record is still as the step saw it. */
+  /**
+   * Updates the trust record in the same transaction as the step's `store` effect. The write fails if the trust record
+   * has changed since the step read it.
+   */
   | { readonly kind: 'store-trust'; readonly change: (trust: FederationTrust) => FederationTrust }
   /** The driver generates a key, and responds with the input `key` or `key-failed`. */
   | { readonly kind: 'make-key'; readonly key: KeySpec }
@@ -205,7 +208,7 @@ export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, conf
 function restoreStaging({ staging = '', roots }: StoredCA): Staging {
   try {
     const parsed = parseStaging(staging)
-    // An earlier release may have pruned the issuer's root in the meantime.
+    // Drop the issuer if its root is gone. A server that runs an older Hanse release may have pruned that root.
     return roots.some(({ ID }) => ID === parsed.issuer?.rootId) ? parsed : { ...parsed, issuer: undefined }
   } catch {
     throw caError('CA_BAD_STATE', { reason: 'the staged certificates are unreadable' })
@@ -322,8 +325,9 @@ function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datac
 }
 
 /**
- * The only non-ASCII character whose lower case is an ASCII letter. ACLs take it for `k`, but Envoy sees its
- * percent-encoding, and so would apply the intentions of another service, namespace or datacenter.
+ * The only non-ASCII character whose lower case is an ASCII letter. Names that contain it are rejected: ACLs treat it
+ * as `k`, but Envoy sees it percent-encoded, so Envoy would apply the intentions of a different service, namespace or
+ * datacenter than the ACLs authorized.
  */
 const KELVIN_SIGN = '\u212a'
 

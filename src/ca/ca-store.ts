@@ -26,7 +26,10 @@ export function storedIn(tx: ReadTx): StoredCA | undefined {
   }
 }
 
-/** Returns a text that changes whenever the records change. It contains private keys. */
+/**
+ * Serializes the stored CA state, so that changes can be detected by comparing strings. The result contains private
+ * keys.
+ */
 export function textOf(stored: StoredCA | undefined): string {
   return stored === undefined ? NOTHING_STORED : serializeForComparison(stored)
 }
@@ -50,10 +53,9 @@ export function putStored(tx: WriteTx, record: StoredCA): void {
   tx.putCaRoots(trusted)
   if (staging) tx.putTrustSecret(STAGING_SECRET, staging)
   else tx.deleteTrustSecret(STAGING_SECRET)
-  // The roots from one snapshot may be stored again after a different snapshot was restored. `Origin` is the ID of
-  // the store that the restored data came from. If the active root's private key is missing, clear `Origin`, so
-  // that this store cannot be mistaken for the snapshot's store. A restore clears `Origin` in the same case
-  // (state/restore.ts).
+  // After a snapshot restore, `Origin` is the ID of the store that the snapshot came from. The roots written here may
+  // come from a different, previously restored snapshot. If the active root's private key is missing, clear `Origin`,
+  // so that this store cannot be mistaken for the snapshot's store. state/restore.ts applies the same rule.
   const dataSet = tx.dataSet()
   if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
 }

@@ -54,9 +54,15 @@ export interface CADriverDependencies {
   readonly clusterId?: string
   /** False if no secondary datacenter can join. */
   readonly isFederated?: boolean
-  /** A client for the primary's CA; absent in the primary datacenter. A promotion changes this while the CA runs. */
+  /**
+   * A client for the primary's CA; absent in the primary datacenter. The value changes at runtime when a secondary is
+   * promoted to primary.
+   */
   readonly primary?: PrimaryCAClient | undefined
-  /** The members' reports; absent if the datacenter is not federated. Call reconcile() when they change. */
+  /**
+   * The trust reports of the federation's datacenters; absent if the datacenter is not federated. Call reconcile() when
+   * they change.
+   */
   readonly members?: MemberFacts | undefined
   /** The files in which the operator supplies the root. Only the primary uses their content. */
   readonly rootFiles?: RootFilePaths | undefined
@@ -94,7 +100,7 @@ export class CADriver {
   #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
   #cancelWatch: () => void = () => {}
 
-  /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
+  /** Validates the initial CA configuration. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
   constructor(place: CADatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
     this.#place = place
@@ -128,7 +134,8 @@ export class CADriver {
 
   /**
    * Runs the leader's tasks until the returned function is called. In the primary datacenter, the CA is initialized by
-   * the time the returned promise resolves, unless its root is to come from files that are unusable.
+   * the time the returned promise resolves, unless the operator supplies the root in files and those files are
+   * unusable.
    *
    * @throws CA_BAD_STATE, or the store's error
    */
@@ -190,9 +197,10 @@ export class CADriver {
     await this.#request({ kind: 'configure', configuration })
   }
 
-  /** Lets a rotation of the root proceed to a step. Only the primary's leader may call it. */
+  /** Advances a root rotation towards the requested step. Only the primary datacenter's leader may call this. */
   async rotate(rotation: RotationRequest): Promise<RotationProgress> {
-    // After a promotion, the rotation's task starts before the CA's. That is no failure of the CA, and is not logged.
+    // After this datacenter is promoted to primary, the rotation task can call this before lead() has finished. That is
+    // expected, so throw outside #enqueue(), which would log the error as a CA failure.
     if (!this.#leading) throw caError('CA_NOT_READY', {})
     await this.#enqueue(async () => {
       if (this.#ca.kind !== 'primary' || !this.#leading) throw caError('CA_NOT_READY', {})
@@ -207,7 +215,7 @@ export class CADriver {
     return this.#files !== undefined
   }
 
-  /** Returns why the primary ignores what the root's files hold now; undefined if it does not. */
+  /** Returns why the primary cannot use the operator-supplied root files, or undefined if there is no problem. */
   rootFilesProblem(): string | undefined {
     if (!this.#files || this.#ca.kind !== 'primary') return undefined
     const { signer, problem } = this.#files.content
@@ -215,7 +223,7 @@ export class CADriver {
     return reason ? `the CA in "${this.#files.paths.certFile}" ${reason}` : problem
   }
 
-  /** Loads what other servers have stored. The leader then takes the next step that is due. */
+  /** Reloads the CA state from the store. On the leader, also runs any background work that is due. */
   reconcile(): void {
     if (this.#isReconcileQueued || this.#stop.signal.aborted) return
     this.#isReconcileQueued = true
@@ -246,6 +254,7 @@ export class CADriver {
   }
 
   /**
+   * Feeds an input to the CA state machine, and runs all resulting effects.
    * @param first - the input, or a function that creates it from the current records when the step runs. If omitted,
    *   the step only loads the records
    */
@@ -337,7 +346,7 @@ export class CADriver {
 
   #advance(input: Input, context = this.#context()): readonly CAEffect[] {
     if (input.kind === 'tick') this.#tickedAtMs = context.nowMs
-    // A secondary's input can still be queued when the datacenter is promoted.
+    // Ignore inputs for a secondary CA that were still queued when this datacenter was promoted to primary.
     if (this.#ca.kind === 'primary' && SECONDARY_INPUTS.has(input.kind)) return []
     // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
     const step =
@@ -348,7 +357,7 @@ export class CADriver {
     return step.effects
   }
 
-  /** @returns the input that results from the effect, if any */
+  /** Performs one effect of the CA state machine. @returns the input that results from the effect, if any */
   async #runEffect(effect: CAEffect): Promise<Input | undefined> {
     switch (effect.kind) {
       case 'reply':
@@ -395,7 +404,7 @@ export class CADriver {
   /**
    * Writes a step's records in one transaction.
    *
-   * @param trust - the trust record that the step has seen
+   * @param trust - the trust record as the step read it
    * @throws WRITE_CONFLICT if the stored records have changed since the step read them
    */
   async #save(effects: readonly CAEffect[], trust?: FederationTrust): Promise<void> {

@@ -81,7 +81,7 @@ export const caError = errorTable({
   CA_TOO_MANY_ISSUERS: {
     status: 429,
     message: ({ datacenter, limit, minutes }: { datacenter: string; limit: number; minutes: number }) =>
-      `cannot sign an intermediate for datacenter "${datacenter}": it has had ${limit} in the last ${minutes} minutes`,
+      `cannot sign an intermediate for datacenter "${datacenter}": it already got ${limit} in the last ${minutes} minutes`,
     hint: () => 'the datacenter retries by itself, and signs with its current intermediate until then',
   },
   CA_ISSUER_REFUSED: {

@@ -52,7 +52,7 @@ export interface ExpirySources {
   readonly grpc?: string
   /** The certificate that the primary has issued for connections between datacenters. */
   readonly wan?: string | undefined
-  /** The CA from which the primary issues those certificates. */
+  /** The CA certificate with which the primary signs the `wan` certificates. */
   readonly serverCa?: string | undefined
 }
 
@@ -114,7 +114,8 @@ export class CertificateExpiries {
       for (const pem of IntermediateCerts ?? []) {
         const certificate = first(pem, 'intermediate')
         if (!certificate) continue
-        // An intermediate may have a subject too, but unlike a cross-signed root it signs only leaves.
+        // A subject alone does not identify a cross-signed root, because intermediates can also have one. An
+        // intermediate differs in that it may sign only leaves.
         const crossSigned = certificate.subject !== '' && !certificate.signsOnlyLeaves
         const active = Active && (crossSigned || certificate.keyId === SigningKeyID)
         found.push(expiryOf(crossSigned ? 'cross-signed root' : 'intermediate', certificate, nowMs, active))

@@ -169,7 +169,7 @@ test('a secondary backs off while the primary signs with a root that it does not
   assert.equal(intermediates(all), before, 'an intermediate that is no better is not stored')
   assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs())
 
-  // Without an intermediate, one under an inactive root is better than none.
+  // A secondary that has no intermediate accepts one from an inactive root.
   all.secondaries.set('dc2', { ...all.secondary('dc2'), authority: undefined, retryAtMs: 0 })
   all.inSecondary('dc2', { kind: 'tick' })
   assert.equal(intermediates(all), before + 1)

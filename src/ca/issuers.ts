@@ -11,21 +11,27 @@ import { keyIdOf, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 import { activeMember, withMember } from './trust-record.ts'
 
-/** Every proxy of the federation receives every issuer, so each member may have only this many. */
+/** Maximum number of issuers (intermediate CAs) per datacenter. Limited because all issuers are sent to every proxy. */
 export const MAX_ISSUERS_PER_MEMBER = 8
-/** Each new issuer causes an update of every proxy, so a member gets only this many under one root in a short time. */
+/**
+ * Maximum number of new intermediates per datacenter and root within `RECENT_MS`. Limited because each new intermediate
+ * triggers an update of every proxy.
+ */
 export const MAX_RECENT_ISSUERS = 4
 const RECENT_MS = 600_000
-/** A common name has at most 64 characters (RFC 5280, appendix A.1). The generation and its dot take 11 of them. */
+/**
+ * Maximum length of the datacenter part of the common name `<datacenter>.<generation>`. A common name has at most 64
+ * characters (RFC 5280, appendix A.1), and `.<generation>` uses 11.
+ */
 const MAX_NAME_LENGTH = 53
 const HASH_LENGTH = 16
 
-/** Returns the issuers of a datacenter's active member, oldest first. */
+/** Returns a datacenter's issuers (intermediate CAs), oldest first. Empty if it is not an active federation member. */
 export function issuersOf(trust: FederationTrust | undefined, datacenter: string): readonly MeshIssuer[] {
   return activeMember(trust, datacenter)?.Issuers ?? []
 }
 
-/** Returns the record's entry for one of a datacenter's intermediates. */
+/** Returns the trust record's entry for one of a datacenter's intermediates. */
 export function listedIssuer(
   trust: FederationTrust | undefined,
   datacenter: string,
@@ -36,7 +42,7 @@ export function listedIssuer(
 
 const keyIds = new WeakMap<MeshIssuer, string>()
 
-/** Returns the key ID by which an issuer's leaves refer to it. */
+/** Returns an issuer's subject key ID, which is the authority key ID of the leaves that it signs. */
 export function issuerKeyId(issuer: MeshIssuer): string {
   const keyId = keyIds.get(issuer) ?? keyIdOf(new X509Certificate(issuer.CertPEM))
   keyIds.set(issuer, keyId)
@@ -55,11 +61,11 @@ function generationOf({ Subject }: MeshIssuer): number {
 /**
  * Returns the common name for a datacenter's next intermediate: `<datacenter>.<generation>`.
  *
- * The generation is at least the Unix time, so that a restored or promoted primary, whose record may lack the latest
- * issuers, does not repeat a name.
+ * The generation is a counter that is never lower than the current Unix time. This keeps names unique even if the trust
+ * record lacks the latest issuers, as it can after a snapshot restore or a promotion.
  */
 export function nextIssuerName(trust: FederationTrust, datacenter: string, nowMs: number): string {
-  // X.509 compares names without regard to case, and so does the federation.
+  // X.509 names and datacenter names are both case-insensitive.
   const name = foldCase(datacenter)
   const earlier = (trust.Members ?? []).flatMap((each) => (foldCase(each.Datacenter) === name && each.Issuers) || [])
   const generation = Math.max(Math.floor(nowMs / 1000), ...earlier.map((issuer) => generationOf(issuer) + 1))
@@ -73,14 +79,17 @@ function isRecent(issuer: MeshIssuer, rootId: string, nowMs: number): boolean {
   return issuer.RootID === rootId && Math.abs(nowMs - generationOf(issuer) * 1000) < RECENT_MS
 }
 
-/** @throws CA_TOO_MANY_ISSUERS if proxies track issuers and the datacenter has just had several */
+/**
+ * Rate-limits a datacenter's new intermediates. Applies only when issuer binding is enabled.
+ * @throws CA_TOO_MANY_ISSUERS if the datacenter has reached `MAX_RECENT_ISSUERS`
+ */
 export function checkIssuerRate(trust: FederationTrust, datacenter: string, rootId: string, nowMs: number): void {
   const recent = issuersOf(trust, datacenter).filter((issuer) => isRecent(issuer, rootId, nowMs))
   if (trust.IssuerBinding === '' || recent.length < MAX_RECENT_ISSUERS) return
   throw caError('CA_TOO_MANY_ISSUERS', { datacenter, limit: MAX_RECENT_ISSUERS, minutes: RECENT_MS / 60_000 })
 }
 
-/** A new intermediate. */
+/** A newly signed intermediate to add to the trust record. */
 export interface NewIssuer {
   readonly datacenter: string
   readonly certPem: string
@@ -90,7 +99,10 @@ export interface NewIssuer {
   readonly nowMs: number
 }
 
-/** Adds an intermediate to its datacenter's issuers. A full list loses the issuer that is least likely to be needed. */
+/**
+ * Adds an intermediate to its datacenter's issuers. If the list is full, drops the issuer that is least likely to be
+ * needed.
+ */
 export function withIssuer(trust: FederationTrust, added: NewIssuer): FederationTrust {
   const { certPem, rootId, keyIdsInUse, nowMs } = added
   return withMember(trust, added.datacenter, (member) => {
@@ -104,7 +116,7 @@ export function withIssuer(trust: FederationTrust, added: NewIssuer): Federation
       Released: trust.IssuerBinding !== 'enforced' || before.length === 0,
     })
     if (before.length < MAX_ISSUERS_PER_MEMBER) return { ...member, Issuers: [...before, issuer] }
-    // Recent issuers stay, whatever the member reports, because checkIssuerRate() counts them.
+    // Retain recent issuers even if the datacenter reports them as unused, because checkIssuerRate() counts them.
     const older = before.filter((each) => !isRecent(each, rootId, nowMs))
     const unused = older.filter((each) => !keyIdsInUse.includes(issuerKeyId(each)))
     const dropped = unused.find(({ ReplacedAt }) => ReplacedAt !== ZERO_TIME) ?? unused[0] ?? older[0] ?? before[0]
@@ -112,7 +124,7 @@ export function withIssuer(trust: FederationTrust, added: NewIssuer): Federation
   })
 }
 
-/** Makes every member replace the issuers that it has now. */
+/** Marks all issuers as outdated, which makes every datacenter request a new intermediate. */
 export function withIssuersOutdated(trust: FederationTrust): FederationTrust {
   const Members = (trust.Members ?? []).map((member) => ({
     ...member,
@@ -121,7 +133,10 @@ export function withIssuersOutdated(trust: FederationTrust): FederationTrust {
   return { ...trust, Members }
 }
 
-/** Starts to bind service certificates to their datacenter's issuers, unless that has begun already. */
+/**
+ * Enables issuer binding in its first phase, `preparing`, unless it is already enabled. Once the binding is enforced,
+ * proxies accept a service certificate only if an intermediate of the service's datacenter signed it.
+ */
 export function withIssuerBinding(trust: FederationTrust): FederationTrust {
   return trust.IssuerBinding === '' ? { ...trust, IssuerBinding: 'preparing' } : trust
 }

@@ -21,8 +21,9 @@ export const MAX_LEAFS = 4096
 /** The window over which renewals are spread after a root rotation. */
 export const ROOT_CHANGE_SPREAD_MS = 30_000
 /**
- * The time between renewals while proxies check issuers, where the next step of an eviction or rotation waits for the
- * last leaf. It stays below the default limit of 50 certificates per second.
+ * Interval between leaf renewals after a CA change when issuer binding is enabled. It is short because a datacenter
+ * eviction or root rotation cannot proceed until every leaf is renewed. The resulting rate is below the CA's default
+ * limit of 50 certificates per second.
  */
 const PROMPT_SPACING_MS = 25
 const RENEW_FROM_FRACTION = 0.6
@@ -65,7 +66,10 @@ export interface LeafManager {
    * arrive.
    */
   readonly signingKeyId: string
-  /** Whether leaves are renewed one right after the other when the signing CA changes, instead of within a window. */
+  /**
+   * If true, a change of the signing CA renews all leaves in quick succession, instead of at random times within
+   * `ROOT_CHANGE_SPREAD_MS`.
+   */
   readonly isPrompt: boolean
 }
 

@@ -1,8 +1,9 @@
 /**
- * The intermediates that the primary issues: those of the secondaries, and its own. Pure.
+ * Issues intermediate CA certificates in the primary datacenter, both for the secondaries and for the primary. Pure.
  *
- * Once the trust record binds service certificates to issuers, the primary signs leaves with an intermediate like every
- * other datacenter. Its root would not do as an issuer, because the root also vouches for all secondaries.
+ * With issuer binding, proxies check that a leaf was signed by a CA of the leaf's datacenter. The primary then signs
+ * leaves with an intermediate, like every other datacenter. The root cannot serve as the primary's issuer, because the
+ * leaves of all secondaries also chain to the root.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
@@ -29,11 +30,14 @@ import { activeMember, isFormerMember } from './trust-record.ts'
 export interface IntermediateCaller {
   /** The datacenter in the caller's server certificate. */
   readonly datacenter: string | undefined
-  /** False for Consul and earlier releases. They get a named intermediate only if proxies would reject any other. */
+  /**
+   * Whether the caller supports intermediates with a subject name. False for Consul and older Hanse releases, which get
+   * a named intermediate only if issuer binding is enforced, because proxies then reject unnamed intermediates.
+   */
   readonly acceptsName: boolean
 }
 
-/** Returns the trust record if this datacenter may change it. */
+/** Returns the trust record if it lists this datacenter as the primary. Only the primary may modify the record. */
 export function ownTrust({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
   return trust && foldCase(trust.Primary) === foldCase(datacenter) ? trust : undefined
 }
@@ -54,16 +58,19 @@ function checkedRequest(csr: string, { trustDomain }: SigningAuthority): Certifi
 }
 
 /**
- * Returns the key in its ordinary encoding. Every proxy loads every issuer, and Envoy does not support all encodings
- * that a hostile datacenter could choose, such as explicit curve parameters.
+ * Re-encodes a public key in the standard form. Every proxy loads every issuer, and Envoy does not support all
+ * encodings that a hostile datacenter could choose, such as explicit curve parameters.
  */
 function reencoded(key: KeyObject): KeyObject {
-  // JWK has no name for P-224.
+  // P-224 keys cannot be re-encoded, because JWK does not support that curve.
   if (key.asymmetricKeyDetails?.namedCurve === 'secp224r1') return key
   return createPublicKey({ key: key.export({ format: 'jwk' }), format: 'jwk' })
 }
 
-/** Issues an intermediate that is named after an active member, and returns the effect that records it. */
+/**
+ * Issues an intermediate with the member datacenter's name in its subject. The `recorded` effect adds the intermediate
+ * to the trust record.
+ */
 function issueNamed<S extends CACore>(
   before: S,
   root: SigningAuthority,
@@ -81,7 +88,7 @@ function issueNamed<S extends CACore>(
 }
 
 /**
- * Signs a secondary's intermediate. It is never unnamed while proxies check issuers.
+ * Signs a secondary's intermediate. If issuer binding is enforced, its subject always contains the datacenter's name.
  *
  * @throws CA_NOT_READY, CA_ISSUER_REFUSED, CA_TOO_MANY_ISSUERS, and the errors of an unusable CSR
  */
@@ -97,14 +104,15 @@ export function signIntermediate<S extends CACore>(
   if (!signsWithRoot(state)) throw refusal("the promoted primary's root is not trusted by all datacenters yet")
   const request = checkedRequest(call.csr, authority)
   const own = ownTrust(state, context)
-  // Nobody gets an intermediate in the primary's name, because the primary creates its own.
+  // Never issue an intermediate with the primary's name to a caller: the primary creates its intermediate locally.
   const isSecondary = datacenter !== undefined && foldCase(datacenter) !== foldCase(state.datacenter)
   if (isSecondary && isFormerMember(context.trust, datacenter)) {
     throw refusal(`"${datacenter}" is no longer a member of the federation`)
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
   const isMember = isSecondary && trust !== undefined && activeMember(trust, datacenter) !== undefined
-  // With `auto_encrypt`, an earlier release takes any leaf of a named intermediate for a certificate of the servers' CA.
+  // Avoid named intermediates while any server runs an older release, unless issuer binding needs them. With
+  // `auto_encrypt`, older releases mistake any leaf of a named intermediate for a certificate from the servers' CA.
   const mayName = acceptsName && (Boolean(trust?.IssuerBinding) || !context.members?.hasEarlierRelease())
   if (isMember && (mayName || trust.IssuerBinding === 'enforced')) {
     checkIssuerRate(trust, datacenter, authority.rootId, context.nowMs)
@@ -119,13 +127,19 @@ export function signIntermediate<S extends CACore>(
   return { state: next, effects: [...stored, replyOk(requestId, pem)] }
 }
 
-/** Returns when an intermediate is halfway through its lifetime; never, if its root allows no later expiry. */
+/**
+ * Returns when to renew an intermediate: halfway through its lifetime. Returns infinity if the intermediate already
+ * lasts as long as its root, because renewal could not extend it.
+ */
 function renewAtMs({ signer }: StagedSigner, root: SigningAuthority): number {
   if (signer.notAfterMs >= root.signer.notAfterMs) return Number.POSITIVE_INFINITY
   return (new X509Certificate(signer.certPem).validFromDate.getTime() + signer.notAfterMs) / 2
 }
 
-/** Whether one of the primary's own intermediates is listed, is under the active root, and needs no renewal. */
+/**
+ * Whether one of the primary's own intermediates is in the trust record, was signed by the active root, and needs no
+ * renewal.
+ */
 function isCurrent(state: CACore, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
   if (!issuer || !state.authority || issuer.rootId !== state.authority.rootId) return false
   const entry = listedIssuer(trust, state.datacenter, issuer.signer.certPem)
@@ -151,7 +165,10 @@ export function stageOwnIssuer<S extends CACore>(state: S, key: KeyObject, conte
   return { state: next, effects: [storeEffect(next), issued.recorded] }
 }
 
-/** Starts to sign with the primary's next intermediate when it is released, or asks for the key of a new one. */
+/**
+ * Switches leaf signing to the primary's staged intermediate once the trust record marks it as released (approved for
+ * signing). Returns `needs key` if a new intermediate is needed, so that the caller generates its key.
+ */
 export function reconcileOwnIssuer<S extends CACore>(
   state: S,
   context: CAStepContext,
@@ -168,7 +185,7 @@ export function reconcileOwnIssuer<S extends CACore>(
   return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }] }
 }
 
-/** Returns the wall-clock times at which the primary's own intermediate needs attention. */
+/** Returns the wall-clock times at which the primary's intermediate is due for renewal and for forced replacement. */
 export function ownIssuerWakeAtMs({ authority, staging: { issuer }, configuration }: CACore): readonly number[] {
   if (!authority || !issuer) return []
   return [renewAtMs(issuer, authority), lastResortAtMs(issuer, configuration.settings.leafTtlMs)].filter(

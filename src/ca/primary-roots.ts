@@ -54,7 +54,7 @@ export function isRootCertificate(certPem: string, rootId: string, roots: readon
   return one === other
 }
 
-/** Identifies a certificate's key, whichever key identifier the certificate itself has. */
+/** Returns a hash of a certificate's public key, independent of the certificate's subject key identifier. */
 export function keyHashOf(certPem: string): string {
   return meshKeyIdentifier(new X509Certificate(certPem).publicKey).toString('hex')
 }
@@ -99,7 +99,8 @@ export function installRoot<S extends CACore>(
   const retired = old && { [old.rootId]: Math.min(nowMs + 2 * leafTtlMs, oldExpiresMs) }
   const { [row.ID]: _, ...pruneAtMs } = { ...state.pruneAtMs, ...retired }
   const roots = [...otherRoots(state.roots, row.ID).map((each) => markRotatedOut(each, timeText(nowMs))), row]
-  // A promoted primary keeps signing with the intermediate that proxies know, until they also know its next one.
+  // A secondary that was promoted to primary continues to sign with its old intermediate until proxies have received
+  // the new intermediate.
   const kept = old && !hadRoot ? { signer: old.signer, rootId: old.rootId } : state.staging.issuer
   const staging = { rotation: state.staging.rotation, issuer: trust?.IssuerBinding ? kept : undefined }
   const next = { ...state, authority, roots, pruneAtMs, staging }
@@ -146,12 +147,12 @@ export function withoutRoots<S extends CACore>(state: S, gone: readonly CARoot[]
 }
 
 /**
- * Whether a root must stay beyond its time. A datacenter that is away, or that waits for one that is, still signs
- * under the old root.
+ * Whether a retired root must be retained past its prune time. A datacenter may still sign leaves under that root
+ * because it is unreachable, or because it cannot switch intermediates until another datacenter is reachable again.
  */
 function isStillNeeded(state: CACore, { ID, RootCert }: CARoot, { nowMs, trust, members }: CAStepContext): boolean {
   if (!(trust?.IssuerBinding || trust?.Promotion) || notAfterMs(RootCert) <= nowMs) return false
-  // A promoted primary has no time for the roots that the former primary rotated out.
+  // After a promotion, `pruneAtMs` has no entry for roots that the former primary rotated out. Retain those roots.
   return state.pruneAtMs[ID] === undefined || state.staging.issuer?.rootId === ID || members?.useOf(ID) === 'yes'
 }
 

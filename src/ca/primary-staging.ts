@@ -3,7 +3,7 @@
  * the proxies of all members trust it. Pure.
  *
  * The new root comes from `hanse federation rotate`, from a promotion, from the operator's files, or from a
- * configuration change while proxies check issuers. None of them depends on the old root's key.
+ * configuration change while issuer binding is enforced. Staging does not need the old root's private key.
  */
 import { X509Certificate } from 'node:crypto'
 import { CAConfiguration, type CARoot, type FederationTrust, maxPathLength, type Signer } from '#codec'
@@ -16,9 +16,15 @@ import { installRoot, keyHashOf, otherRoots, retiredRoots, signsWithRoot, withou
 import { isSupportedKey, rootProblem } from './root-check.ts'
 import { lastResortAtMs } from './staging.ts'
 
-/** How long members that never report get to fetch a new root that the old root does not cross-sign. */
+/**
+ * Delay before activating a new root that is not cross-signed, if some datacenters send no trust reports. They cannot
+ * confirm that they have the root, so the delay gives them time to fetch it.
+ */
 export const UNREPORTED_GRACE_MS = 30_000
-/** A secondary keeps a root for days at most, so the record needs only the latest dropped roots. */
+/**
+ * Maximum length of the trust record's `DroppedRoots` list. Older entries are unnecessary, because a secondary removes
+ * a retired root by itself within days.
+ */
 const MAX_DROPPED_ROOTS = 4 * MAX_ROOTS
 /** A cross-signed chain has two CAs below the old root: the new root and a datacenter's intermediate. */
 const CROSS_SIGNED_PATH_LENGTH = 2
@@ -32,12 +38,15 @@ export interface RotationRequest {
   readonly compromised: boolean
 }
 
-/** Whether one of the commands or settings that stage a promoted primary's root is in use. */
+/**
+ * Whether a newly promoted primary must stage its new root (publish first, activate later). True if the root comes from
+ * files, the trust record has a promotion, or issuer binding is enabled.
+ */
 export function stagesRootChanges({ trust, files }: CAStepContext): boolean {
   return Boolean(files || trust?.Promotion || trust?.IssuerBinding)
 }
 
-/** Whether a rotation has begun whose root is not active yet. */
+/** Whether a root rotation has started and the new root is not active yet. */
 export function isRotating({ staging }: CACore): boolean {
   return staging.rotation !== undefined && !staging.rotation.isDone
 }
@@ -91,13 +100,14 @@ function dropEffects(state: CACore, dropped: readonly CARoot[], context: CAStepC
   return ownTrust(state, context) ? [{ kind: 'store-trust', change }, ...logs] : logs
 }
 
-/** Publishes a root as an inactive one, in place of any root that was staged before. */
+/** Stages a root: publishes it as trusted but inactive. Replaces any previously staged root. */
 export function stageRoot<S extends CACore>(before: S, signer: Signer, context: CAStepContext): Step<S> {
   const { nowMs } = context
   const row = { ...caRootRecord(signer.certPem, before.clusterId, []), Active: false }
   const isKnown = before.roots.some(({ ID }) => ID === row.ID)
   const dropped = isKnown ? [] : (rootsToDrop(before, context) ?? [])
-  // A retired root that was staged again has a prune time, and stays until then.
+  // Remove the previously staged root, unless it has a prune time. A prune time means that the root was once active, so
+  // it must stay trusted until that time.
   const isSuperseded = ({ ID, Active }: CARoot) =>
     !Active && ID !== row.ID && ID === before.staging.nextRoot?.rootId && before.pruneAtMs[ID] === undefined
   const state = withoutRoots(before, [...dropped, ...before.roots.filter(isSuperseded)], nowMs)
@@ -113,11 +123,15 @@ function isInUse(state: CACore, signer: Signer): boolean {
   return isSame(state.staging.nextRoot?.signer.certPem) || isSame(state.authority?.signer.certPem)
 }
 
-/** Returns why the CA in the operator's files cannot become the root, as a phrase that follows the CA's name. */
+/**
+ * Returns why the CA in the operator's files cannot become the root, if there is a reason. The text completes a
+ * sentence such as `the CA in "ca.pem" …`.
+ */
 export function rootFilesProblem(state: Primary, signer: Signer, context: CAStepContext): string | undefined {
   if (isInUse(state, signer) || state.clusterId === '') return undefined
   if (!isSupportedKey(signer.key)) return 'has a key that is neither EC on a NIST curve nor RSA of 2048 bits or more'
-  // The servers of a datacenter get new files at different times, and a new leader must not undo the change.
+  // Reject a root that has already been replaced. Servers receive updated files at different times, and a new leader
+  // that still has the old files must not roll the root back.
   const id = certificateId(new X509Certificate(signer.certPem))
   if (retiredRoots(state).some(({ ID }) => ID === id) || context.trust?.DroppedRoots?.includes(id)) {
     return 'has already been replaced by a later root'
@@ -138,11 +152,11 @@ function canCrossSign(state: CACore): boolean {
   const { authority, configuration } = state
   if (!authority || !signsWithRoot(state) || isCompromised(state)) return false
   const isLongEnough = maxPathLength(new X509Certificate(authority.signer.certPem)) >= CROSS_SIGNED_PATH_LENGTH
-  // A rotation by command does not inherit the flag of an earlier configuration change.
+  // `hanse federation rotate` ignores a `ForceWithoutCrossSigning` flag left by an earlier configuration change.
   return isLongEnough && (isRotating(state) || !configuration.settings.forceWithoutCrossSigning)
 }
 
-/** Whether the staged root can sign without a failed call, or must sign because the active CA is about to expire. */
+/** Whether to activate the staged root: either proxies will accept its leaves, or the active CA is about to expire. */
 function maySign(state: CACore, { nowMs, members }: CAStepContext): boolean {
   const { authority, staging, configuration } = state
   const { nextRoot, rotation } = staging
@@ -161,14 +175,14 @@ function activate<S extends CACore>(state: S, signer: Signer, context: CAStepCon
   const options = { crossSigns: canCrossSign(state), leafTtlMs: settings.leafTtlMs }
   const isDone = rotation && isRotationRoot(state, signer.certPem)
   const staging = isDone ? { ...state.staging, rotation: { ...rotation, isDone: true } } : state.staging
-  // The configuration must not show a root that the operator supplied earlier as if it were still the active one.
+  // Remove an operator-supplied `RootCert` from the displayed configuration if it is no longer the active root.
   const { RootCert, ...others } = shown.Config ?? {}
   const isStale = typeof RootCert === 'string' && keyHashOf(RootCert) !== keyHashOf(signer.certPem)
   const configuration = { settings, shown: isStale ? CAConfiguration.of({ ...shown, Config: others }) : shown }
   return installRoot({ ...state, staging, configuration }, signer, options, context)
 }
 
-/** Stages the root in the operator's files, or activates the staged root, if either is due. */
+/** Stages a new root found in the operator's files, or activates the staged root if it is ready. */
 export function reconcileNextRoot<S extends Primary>(state: S, context: CAStepContext): Step<S> | undefined {
   const supplied = context.files?.signer
   if (supplied && !isInUse(state, supplied) && state.clusterId !== '' && !rootFilesProblem(state, supplied, context)) {
@@ -176,31 +190,36 @@ export function reconcileNextRoot<S extends Primary>(state: S, context: CAStepCo
   }
   const { nextRoot } = state.staging
   if (!nextRoot) return undefined
-  // A leader of an earlier release prunes a staged root, because it takes every inactive root for a retired one.
+  // Publish the staged root again if it is missing. A leader that runs an older release treats every inactive root as
+  // retired and prunes it.
   if (!state.roots.some(({ ID }) => ID === nextRoot.rootId)) return stageRoot(state, nextRoot.signer, context)
   return maySign(state, context) ? activate(state, nextRoot.signer, context) : undefined
 }
 
-/** Returns the wall-clock times at which the staged root may become active without another report. */
+/**
+ * Returns the wall-clock times at which a timeout may activate the staged root, even if no new trust report arrives.
+ */
 export function nextRootWakeAtMs({ authority, staging: { nextRoot }, configuration }: CACore): readonly number[] {
   if (!authority || !nextRoot) return []
   return [nextRoot.stagedAtMs + UNREPORTED_GRACE_MS, lastResortAtMs(authority, configuration.settings.leafTtlMs)]
 }
 
-/** Records how far a rotation may go. Ticks then generate, publish and activate its root. */
+/** Records the requested step of a root rotation. Later ticks generate, publish and activate the new root. */
 export function advanceRotation<S extends CACore>(state: S, request: RotationRequest, context: CAStepContext): Step<S> {
   const { step, id, compromised } = request
   const known = state.staging.rotation
   if (!state.authority) return { state, effects: [] }
   if (known?.id === id && !isRotating(state)) {
-    // The rotation's own root may have been rotated out too by now, and is still in use.
+    // Consider only roots that predate this rotation. The root that it created may also be retired by now, but is still
+    // in use.
     const old = retiredRoots(state).filter(({ RootCert }) => known.oldKeys.includes(keyHashOf(RootCert)))
     const dropped = step === 'retire' && compromised ? old : []
     if (dropped.length === 0) return { state, effects: [] }
     const next = withoutRoots(state, dropped, context.nowMs)
     return { state: next, effects: [storeEffect(next), ...dropEffects(state, dropped, context)] }
   }
-  // Only the operator can replace a root that comes from files, and only a stolen key is a reason to wait for that.
+  // Only the operator can replace a root that comes from files. Unless the root is compromised, do not wait for new
+  // files: retain the root and rotate only the intermediates.
   if (context.files && !compromised) {
     const rotation = { id, compromised, isReleased: true, isDone: true, oldKeys: [] }
     const next = { ...state, staging: { ...state.staging, rotation } }
@@ -216,12 +235,15 @@ export function advanceRotation<S extends CACore>(state: S, request: RotationReq
   return { state: next, effects: [storeEffect(next)] }
 }
 
-/** How far a rotation has come: its root is `staged` or `active`, or something else has to happen first. */
+/**
+ * The progress of a root rotation. The new root is `staged` or `active`, or the rotation is `starting`, `needs files`
+ * from the operator, or `needs room` in the list of roots.
+ */
 export type RotationProgress =
   | { readonly kind: 'staged' | 'active'; readonly rootId: string }
   | { readonly kind: 'starting' | 'needs files' | 'needs room' }
 
-/** Returns how far the rotation with this ID has come. */
+/** Returns the progress of the root rotation with this ID. */
 export function rotationProgress(state: CACore, id: string, context: CAStepContext): RotationProgress {
   const { authority, staging } = state
   const { nextRoot } = staging

@@ -7,8 +7,9 @@
  * pruned. Throughout, old leaves verify because their root is still trusted, and new leaves verify against either the
  * new root or, through the cross-signed certificate, the old one.
  *
- * While proxies check issuers, and in rotations and promotions by command, a new root is published first and signs only
- * when all proxies trust it (primary-staging.ts). The primary then also signs with an intermediate (primary-issuers.ts).
+ * Staged rotation: the new root is published first, and signs only once all proxies trust it (primary-staging.ts). This
+ * applies when issuer binding is enforced, and to rotations and promotions started with `hanse federation`. With issuer
+ * binding, the primary also signs its leaves with an intermediate (primary-issuers.ts).
  *
  * Source: docs/protocol/federation.md §9.
  */
@@ -57,7 +58,7 @@ import {
 } from './primary-staging.ts'
 import { checkRoot, isSupportedKey } from './root-check.ts'
 
-/** What the key that is being generated is for. */
+/** The purpose of the key that the driver is generating. */
 type Making =
   /** The first root, or a root that a configuration change needs. */
   | { readonly purpose: 'root'; readonly configuration: CheckedConfiguration; readonly requestId: number | undefined }
@@ -186,7 +187,9 @@ function configure(
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
   if (context.files && checked.settings.given) {
-    throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey cannot be set while "connect.ca_cert_file" is' })
+    throw caError('CA_BAD_CONFIG', {
+      reason: 'RootCert and PrivateKey cannot be set while "connect.ca_cert_file" is configured',
+    })
   }
   if (context.files || !needsNewRoot(state, checked)) {
     const next = withCAConfiguration(state, checked, context.nowMs)
@@ -280,7 +283,10 @@ function rotate(
   return requestId === undefined ? step : { ...step, effects: [...step.effects, replyOk(requestId, true)] }
 }
 
-/** Proxies that check issuers would reject a new root's leaves despite cross-signing, so the root is then staged. */
+/**
+ * Whether a root from a configuration change must be staged instead of activated immediately. With issuer binding
+ * enforced, proxies would reject the leaves of an unstaged root even if it is cross-signed.
+ */
 function stagesConfiguredRoot(state: PrimaryCA, context: CAStepContext): boolean {
   return context.trust?.IssuerBinding === 'enforced' || state.staging.nextRoot !== undefined
 }
@@ -298,7 +304,7 @@ function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): Step
   return stageRoot(made.state, made.signer, context)
 }
 
-/** Takes the first step that is due. The driver ticks again after every change that it stores. */
+/** Runs the first background task that is due. The driver ticks again after every change that it stores. */
 function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
   if (state.making) return { state, effects: [] }
   const withKey = (purpose: 'staged root' | 'issuer'): Step<PrimaryCA> => ({
@@ -313,7 +319,8 @@ function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
 /**
  * When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled.
  *
- * @param tickedAtMs - the time of the last tick. Staged steps that were due then are waiting for other datacenters
+ * @param tickedAtMs - the time of the last tick. Staging deadlines up to this time are ignored: that tick handled them,
+ *   and any remaining work is waiting for other datacenters
  */
 export function primaryWakeAtMs(state: PrimaryCA, tickedAtMs = 0): number | undefined {
   const staged = [...nextRootWakeAtMs(state), ...ownIssuerWakeAtMs(state)].filter((at) => at > tickedAtMs)

@@ -40,13 +40,13 @@ export function isSupportedKey(key: KeyObject): boolean {
   return key.asymmetricKeyType === 'rsa' && modulusLength >= MIN_RSA_BITS
 }
 
-/** @throws CA_BAD_CONFIG */
+/** Rejects an operator-supplied root that the mesh cannot use. @throws CA_BAD_CONFIG */
 export function checkRoot(root: Signer, use: RootCheckContext): void {
   const problem = rootProblem(root, use)
   if (problem !== undefined) throw caError('CA_BAD_CONFIG', { reason: `RootCert ${problem}` })
 }
 
-/** Returns why a certificate cannot be the mesh's root, as a phrase that follows the certificate's name. */
+/** Returns why a certificate cannot be the mesh's root, for example "expired at …"; undefined if it is usable. */
 export function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)

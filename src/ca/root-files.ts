@@ -17,12 +17,12 @@ export interface RootFilePaths {
   readonly keyFile: string
 }
 
-/** The CA in the files, or the reason why they hold none. */
+/** The CA certificate and key loaded from the files, or the reason why loading failed. */
 export type RootFilesContent =
   | { readonly signer: Signer; readonly problem?: undefined }
   | { readonly signer?: undefined; readonly problem: string }
 
-/** @throws CA_BAD_FILE */
+/** Reads a certificate or key file. @throws CA_BAD_FILE */
 async function readText(path: string): Promise<string> {
   const unusable = (reason: string) => caError('CA_BAD_FILE', { path, reason })
   const failed = (error: unknown): never => {
@@ -34,7 +34,10 @@ async function readText(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(failed)
 }
 
-/** Only the first certificate counts. The company's own CAs, which may follow it, must not become trust anchors. */
+/**
+ * Builds a signer from the file's first certificate. The rest of the chain, such as corporate parent CAs, is ignored,
+ * because those CAs must not become trust anchors of the mesh.
+ */
 function signerIn(certText: string, keyText: string, { certFile, keyFile }: RootFilePaths): Signer {
   const [certificate] = certificatesFromPem(certText, certFile)
   const key = privateKeyFromPem(keyText, keyFile)
@@ -89,7 +92,7 @@ export class RootFiles {
       this.#text = `${certText}\0${keyText}`
       return this.#text === before ? this.#content : { signer: signerIn(certText, keyText, this.paths) }
     } catch (error) {
-      // Only our own errors are known not to quote the key.
+      // Expose only HanseError messages, because other errors might quote the private key.
       return { problem: error instanceof HanseError ? error.message : 'the certificate cannot be parsed' }
     }
   }

@@ -2,27 +2,29 @@
  * Decides when a secondary starts to sign with a new intermediate, once the trust record binds service certificates to
  * issuers. Pure.
  *
- * Proxies then reject a leaf whose issuer they do not know yet. So the secondary keeps signing with its current
- * intermediate until the record shows the new one as released, unless the current one is of no use anymore.
+ * With issuer binding, proxies reject leaves from an intermediate that they have not received yet. The secondary
+ * therefore signs with its current intermediate until the trust record marks the new one as released (approved for
+ * signing). It switches earlier only if the current intermediate becomes unusable.
  */
 import type { CARoot } from '#codec'
 import { type CACore, type CAStepContext, leafSignerOf } from './authority.ts'
 import { listedIssuer, subjectOf } from './issuers.ts'
 import { lastResortAtMs, type StagedSigner } from './staging.ts'
 
-/** How long the trust record may take to show an intermediate that the primary has just issued. */
+/** How long a secondary waits for a newly issued intermediate to appear in its replica of the trust record. */
 export const LISTING_GRACE_MS = 10_000
 
 type Secondary = CACore & { readonly listingGraceUntilMs: number; readonly primaryRoots: readonly CARoot[] }
 
-/** Whether replication may still be about to deliver the newest intermediate's entry. */
+/** Whether the newest intermediate is so recent that its entry in the trust record may not have been replicated yet. */
 export function isInListingGrace({ listingGraceUntilMs }: Secondary, nowMs: number): boolean {
   return nowMs < listingGraceUntilMs && listingGraceUntilMs <= nowMs + LISTING_GRACE_MS
 }
 
 /**
- * Whether the intermediate in use must be replaced because the record lists it as outdated, or does not list it: it is
- * from before the primary named intermediates, or the primary was restored from an older snapshot.
+ * Whether the current intermediate must be replaced because the trust record marks it as outdated or does not list it.
+ * An intermediate is unlisted if it predates named intermediates, or if the primary was restored from an older
+ * snapshot.
  */
 export function needsListedIssuer(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
   const certPem = leafSignerOf(state)?.signer.certPem
@@ -33,7 +35,7 @@ export function needsListedIssuer(state: Secondary, { trust, nowMs }: CAStepCont
 }
 
 /**
- * Decides about the intermediate that waits for its release.
+ * Decides whether to activate the staged intermediate, discard it, or continue to wait for the primary to release it.
  *
  * @param facts.isDue - whether the intermediate in use needs renewal for a reason other than being unlisted
  * @returns `outdated` or `unlisted` if the intermediate is to be discarded
@@ -54,6 +56,7 @@ export function nextIssuerVerdict(
   const isExpiring = nowMs >= lastResortAtMs(current, state.configuration.settings.leafTtlMs)
   if ((isRejected && entry) || hasLostRoot || isExpiring) return 'activate'
   if (entry || isInListingGrace(state, nowMs)) return 'wait'
-  // A primary that was rolled back to an earlier release lists nothing, and that must not stop renewals.
+  // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that was
+  // downgraded to an older release never lists intermediates, which must not block renewals.
   return facts.isDue && !isEnforced ? 'activate' : 'unlisted'
 }

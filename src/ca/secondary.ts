@@ -7,7 +7,8 @@
  * active here, so the secondary keeps working without the primary. A rejected request (missing or insufficient
  * replication token) is retried indefinitely.
  *
- * While proxies check issuers, a new intermediate waits until the primary releases it (secondary-staging.ts).
+ * With issuer binding, a new intermediate is staged, and signs only after the primary has approved it
+ * (secondary-staging.ts).
  *
  * The secondary trusts all of the primary's roots. It also keeps trusting a root that the primary has pruned, for as
  * long as local leaves may still chain to that root.
@@ -79,7 +80,9 @@ export interface SecondaryCA extends CACore {
    * time, during which the intermediate is used without being renewed.
    */
   readonly lateArrival: { readonly atMs: number; readonly untilMs: number } | undefined
-  /** Until this wall-clock time, the trust record may lack the newest intermediate only because replication lags. */
+  /**
+   * The wall-clock deadline for the newest intermediate to appear in the trust record, allowing for replication lag.
+   */
   readonly listingGraceUntilMs: number
   readonly failures: number
   readonly retryAtMs: number
@@ -273,7 +276,7 @@ function reconcileIntermediate(state: SecondaryCA, context: CAStepContext): Step
   return { state: { ...state, wanted }, effects: [{ kind: 'make-key', key: state.configuration.settings.key }] }
 }
 
-/** Activates or discards the intermediate that waits for its release, or lets it wait. */
+/** Activates the staged intermediate, discards it, or leaves it staged. */
 function reconcileNextIssuer(
   state: SecondaryCA,
   next: StagedSigner,
@@ -333,7 +336,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
     const isListable = facts.subject !== '' || context.trust?.IssuerBinding
     const arrived = { ...state, listingGraceUntilMs: isListable ? context.nowMs + LISTING_GRACE_MS : 0 }
     if (!context.trust?.IssuerBinding || !state.authority) return activate(arrived, next, row, context)
-    // The primary signs with a new root as soon as it has activated the root, which this datacenter may not know yet.
+    // The primary may have just activated this root, and the update has not reached this datacenter yet. Retry later.
     if (!row.Active) return failed(state, INACTIVE_ROOT_ERROR, context)
     const staged = { ...arrived, wanted: undefined, lastError: '', staging: { ...state.staging, nextIssuer: next } }
     return prependEffects([storeEffect(staged)], reconcileIntermediate(staged, context))
@@ -365,7 +368,7 @@ function activate(
   const rootId = row.ID
   const oldRootId = leafSignerOf(before)?.rootId
   const chain = [...crossSignedCertificatesOf(row, nowMs), signer.certPem]
-  // A former primary gives up the root's key here, together with everything that it had staged.
+  // If this datacenter used to be the primary, this discards the root's private key and all staged certificates.
   const authority = { signer, chain, rootId, trustDomain: trustDomainOf(before.clusterId) }
   const state = { ...before, authority, staging: {} }
   const rotated = oldRootId !== undefined && oldRootId !== rootId
@@ -379,7 +382,7 @@ function activate(
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
   const lateArrival = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
-  // The key type may have been changed again while the intermediate was waiting for its release.
+  // The key type may have been changed again while the intermediate was staged.
   const renewNow = signsWithOtherKey(state)
   const next = withPublishedRoots({ ...state, ...IDLE_STATE, renewNow, lateArrival, retryAtMs, pruneAtMs }, context)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`

@@ -78,7 +78,7 @@ test('signing rejects the recorded invalid CSRs with the recorded messages, and 
     code: 'CA_CSR_NAMES',
   })
   assert.throws(() => sign(`spiffe://${T}/ns/team/dc/dc1/svc/web`), { code: 'CA_CSR_NAMESPACE' })
-  // ACLs take this name for `kafka_api`, but Envoy would not.
+  // ACLs treat this name as `kafka_api`, but Envoy would treat it as a different service.
   assert.throws(() => sign(`spiffe://${T}/ns/default/dc/dc1/svc/%e2%84%AAafka_api`), /Kelvin sign/)
   const asAuthority = createCertificateRequest({ key, uris: [`spiffe://${T}/agent/server/dc/dc1`], authority: true })
   assert.throws(() => all.sign('dc1', asAuthority), { code: 'CA_CSR_AUTHORITY' })

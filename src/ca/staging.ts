@@ -1,17 +1,17 @@
 /**
- * The part of a CA's state that earlier releases do not have: certificates that wait until all proxies trust them, and
- * the intermediate with which the primary signs.
+ * A CA's staging state: new certificates that may not sign until all proxies trust them, and the intermediate with
+ * which the primary signs leaves.
  *
- * It is stored as a trust secret, because an earlier release rewrites the CA's own records without the fields that it
- * does not know. Those records keep their meaning, so such a server signs with the root, or with the intermediate in
- * use, and is consistent with the roots that it serves.
+ * This state is stored in the `trustSecrets` table, separately from the main CA records, because older Hanse releases
+ * drop unknown fields when they rewrite those records. The main records are valid by themselves: an older server signs
+ * with the root (in the primary) or the current intermediate (in a secondary), which matches the roots that it serves.
  */
 import { X509Certificate } from 'node:crypto'
 import { type CARoot, type Signer, signerFromPem } from '#codec'
 import type { ReadTx } from '#state'
 import { colonHex, keyIdOf, keyPem } from './certificates.ts'
 
-/** The name of the trust secret. */
+/** The key of the staging state in the `trustSecrets` table. */
 export const STAGING_SECRET = 'mesh-ca'
 
 /** A CA certificate with its key, and the root that it belongs to. */
@@ -33,11 +33,11 @@ export interface RootRotation {
 }
 
 export interface Staging {
-  /** The intermediate that signs leaves in a datacenter that also holds a root's key. */
+  /** The intermediate that signs leaves instead of the root, in a datacenter that has the root's key. */
   readonly issuer?: StagedSigner | undefined
-  /** An intermediate that waits until the primary releases it. */
+  /** The next intermediate. It starts signing once the primary marks it as released in the trust record. */
   readonly nextIssuer?: StagedSigner | undefined
-  /** A root that is published, and waits until all proxies trust it. */
+  /** The next root. It is already published, and becomes active once all proxies trust it. */
   readonly nextRoot?: (StagedSigner & { readonly stagedAtMs: number }) | undefined
   readonly rotation?: RootRotation | undefined
 }
@@ -63,7 +63,7 @@ function loaded<S extends StoredSigner>({ certPem, keyPem, ...rest }: S) {
   return { ...rest, signer: signerFromPem(certPem, keyPem, 'CA') }
 }
 
-/** Returns the text to store, which contains private keys. Empty if there is nothing to store. */
+/** Serializes the staging state. The result contains private keys, and is empty if there is nothing to store. */
 export function stagingText({ issuer, nextIssuer, nextRoot, rotation }: Staging): string {
   const record: StoredStaging = {
     issuer: issuer && stored(issuer),
@@ -98,12 +98,15 @@ function storedIssuer(tx: ReadTx, roots: readonly CARoot[]): StoredSigner | unde
     const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGING_SECRET) ?? '{}')
     return roots.some(({ ID }) => ID === issuer?.rootId) ? issuer : undefined
   } catch {
-    // The CA reports a damaged record when it loads the record.
+    // Ignore a corrupt staging record here. restoreCACore() reports it.
     return undefined
   }
 }
 
-/** Returns the certificate that signs this datacenter's leaves, without watching the serial numbers. */
+/**
+ * Returns the certificate that signs this datacenter's leaves. Does not read the serial number record, so that
+ * reserving serial numbers does not fire the caller's watch.
+ */
 export function readSigningCertificate(tx: ReadTx): SigningCertificate | undefined {
   const roots = tx.caRoots()?.Roots ?? []
   const issuer = storedIssuer(tx, roots)
@@ -127,14 +130,14 @@ export function readServedRoots(tx: ReadTx): readonly CARoot[] {
   return roots.map((row) => (row.Active ? { ...row, SigningKeyID } : row))
 }
 
-/** Returns the key ID of a signer, as leaves and reports name it. */
+/** Returns a signer's key ID as colon-separated hex, the format used in trust reports. */
 export function signerKeyId({ signer }: StagedSigner): string {
   return colonHex(signer.keyId)
 }
 
 /**
- * Returns the time from which a CA certificate is too close to its expiry to wait for a datacenter that is away. Its
- * successor then signs, whether or not all proxies trust it.
+ * Returns the deadline, shortly before a CA certificate expires, at which its replacement starts signing even if some
+ * proxies do not trust the replacement yet. This stops an unreachable datacenter from blocking renewal.
  */
 export function lastResortAtMs({ signer }: StagedSigner, leafTtlMs: number): number {
   const lifetimeMs = signer.notAfterMs - new X509Certificate(signer.certPem).validFromDate.getTime()

@@ -26,7 +26,7 @@ export function isFormerMember(trust: FederationTrust | undefined, datacenter: s
   return entries.length > 0 && !entries.some(isActive)
 }
 
-/** Changes a datacenter's active member. Returns an equal record if there is no such member. */
+/** Returns the trust record with `change` applied to a datacenter's active member entry, if it has one. */
 export function withMember(
   trust: FederationTrust,
   datacenter: string,
@@ -36,7 +36,7 @@ export function withMember(
   return { ...trust, Members: Members ?? null }
 }
 
-/** Orders trust records, and the reports that cite one. @returns a positive number if `a` is newer */
+/** Compares two trust record versions, by epoch and then by version. @returns a positive number if `a` is newer */
 export function compareTrustVersions(
   a: Pick<FederationTrust, 'Epoch' | 'Version'>,
   b: Pick<FederationTrust, 'Epoch' | 'Version'>,

@@ -1,5 +1,5 @@
 /**
- * Test fixture: the CAs of a federation that has a trust record. The test plays the members' reports, and releases
+ * Test fixture: the CAs of a federation that has a trust record. The test simulates the members' reports, and releases
  * issuers.
  */
 import { X509Certificate } from 'node:crypto'
@@ -33,7 +33,7 @@ export class BoundAuthorities extends Authorities {
     this.settle()
   }
 
-  /** Lets all CAs take every step that is due. */
+  /** Runs all due background work in every CA. */
   settle(): void {
     for (let round = 0; round < 5; round++) {
       this.inPrimary({ kind: 'tick' })
