@@ -83,7 +83,7 @@ export class Federation {
   readonly statusOperation: StatusOperation
   /** Receives the traffic reports of mesh gateways. */
   readonly trafficOperation: TrafficOperation
-  /** The trust record, the members' reports, and the tasks and operations of the trust components. */
+  /** Manages trust between datacenters: the trust record, the members' reports, and related leader tasks and RPCs. */
   readonly trust: TrustRuntime
   readonly #stops: (() => void)[] = []
   #endpoints: Endpoints | undefined
@@ -256,7 +256,10 @@ export class Federation {
     this.#stops.push(() => learning.cancel())
   }
 
-  /** Drops what this server knows of the previous primary. The leader tasks must be restarted separately. */
+  /**
+   * Clears cached state about the previous primary and joins the new one. The leader tasks must be restarted
+   * separately.
+   */
   followNewPrimary(): void {
     const { wan, link, state } = this.#dependencies
     link.locator.setPushed([])

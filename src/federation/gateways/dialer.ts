@@ -34,7 +34,7 @@ export interface DialerDependencies {
   readonly random: Random
   /** Returns this server's WAN identity; undefined while it has no certificate for other datacenters. */
   readonly identity: () => TlsIdentity | undefined
-  /** Checks a server whose certificate chains to a trusted CA. @returns the reason to refuse it, or undefined */
+  /** Runs extra checks on the remote server after TLS verification. @returns the reason to reject it, or undefined */
   readonly admit?: (socket: TLSSocket, own: TlsIdentity, datacenter: string) => string | undefined
 }
 
@@ -83,6 +83,7 @@ export class RemoteDialer {
   }
 
   /**
+   * Opens an mTLS connection to a remote server, trying several mesh gateways.
    * @param alpn - the application protocol, e.g. "consul/rpc-multi"
    * @param halfOpen - whether the connection supports half-close
    * @throws REMOTE_DC_UNREACHABLE with the gateways tried and the last error; DIAL_EXHAUSTED

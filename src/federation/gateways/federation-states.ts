@@ -52,7 +52,10 @@ const STATES_PER_COMMIT = 64
 
 /** Maximum number of services published per datacenter. */
 const MAX_SERVICES = 10_000
-/** Named ports are published only while all names fit into this size, because the state must fit into a transaction. */
+/**
+ * Size limit for all published service and port names, so that the federation state fits in one transaction. Named
+ * ports beyond the limit are omitted.
+ */
 const MAX_NAME_BYTES = 480 * 1024
 
 /** The mesh gateways in this datacenter's catalog, in a stable order. */
@@ -68,8 +71,8 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
 }
 
 /**
- * The services and named ports that other datacenters can call without a Kubernetes record, in a stable order, and the
- * number of those that exceed a limit.
+ * Returns the sorted names of the services and named ports to publish to other datacenters, and how many were omitted
+ * because of size limits. Excludes services that are callable only through a published Kubernetes Service record.
  */
 export function catalogServices(
   tx: ReadTx,
@@ -169,7 +172,8 @@ export class FederationStateAntiEntropy {
       const services = value.services.join()
       const records = comparableRecords(kubernetes.records)
       const gateways = comparableForm(value.ours)
-      // The JSON forms are longer than the encoded ones, and a name has a header of up to three bytes.
+      // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
+      // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
       const otherBytes =
         gateways.length + services.length + 2 * value.services.length + Math.min(records.length, MAX_PUBLISHED_BYTES)
       const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
@@ -177,7 +181,8 @@ export class FederationStateAntiEntropy {
       const watches = [watch, kubernetesWatch, exportWatch]
       const copied = value.stored?.ModifyIndex
       const last = this.#published
-      // An older state lacks a list because the primary was restored or replaced, not because it cannot store the list.
+      // A stored state that predates this server's write means that the primary was restored or replaced. In that case
+      // a missing list must be published again: it is no sign that the primary cannot store the list.
       const isOlder = Date.parse(value.stored?.UpdatedAt ?? '') < (last?.sinceWallMs ?? 0)
       const arrived = last?.before === copied || isOlder ? undefined : last
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
@@ -193,10 +198,12 @@ export class FederationStateAntiEntropy {
         knownExports === exports
       try {
         if (same) {
-          // A primary of an earlier Hanse release stores the services but drops the records, until it is upgraded.
+          // A primary on an older Hanse release drops the Kubernetes Services and exports. Republish them periodically,
+          // so that they are stored once the primary is upgraded.
           const isDropped =
             (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
-          // The time counts from the last write, or a busy catalog would postpone the next one forever.
+          // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
+          // forever.
           const dueMs = (this.#published?.atMs ?? 0) + REPUBLISH_INTERVAL_MS
           await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
           if (!watches.some(({ fired }) => fired)) this.#published = undefined
@@ -262,7 +269,7 @@ export class FederationStateAntiEntropy {
     return this.#kubernetes
   }
 
-  /** @throws the signal's reason */
+  /** Waits until a watch fires or the timeout passes. @throws the signal's reason */
   async #untilFired(watches: readonly Watch[], signal: AbortSignal, timeoutMs?: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     const cancels = watches.map((watch) => watch.onFire(resolve))
@@ -285,9 +292,10 @@ export function compareFederationStates(
   const copied = new Map(local.map((state) => [state.Datacenter, state]))
   const isCurrent = (state: FederationState) => {
     const copy = copied.get(state.Datacenter)
-    // After a promotion, the copy's index is one of the previous primary, and may happen to be equal.
+    // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
+    // and may match the new primary's index by coincidence.
     if (copy?.UpdatedAt !== state.UpdatedAt) return false
-    // A copy that an earlier release made lacks the Kubernetes Services or the exports.
+    // A replica written by an older release lacks the Kubernetes Services or the exports, and must be rewritten.
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) || (state.ServiceExports && !copy.ServiceExports)
     return copy.PrimaryModifyIndex === state.ModifyIndex && !isPartial

@@ -1,6 +1,6 @@
 /**
- * The part of a datacenter's KubernetesService records that other datacenters need: the ports and pods behind virtual
- * IPs.
+ * Selects the KubernetesService data that a datacenter publishes to other datacenters in its federation state: the
+ * ports and pods behind virtual IPs.
  *
  * Source: docs/protocol/federation.md §5.
  */
@@ -17,23 +17,26 @@ import type { ReadTx } from '#state'
 export const MAX_PUBLISHED_BYTES = 384 * 1024
 
 export interface PublishedKubernetesServices {
-  /** The services of all records that have a virtual IP, and their named ports. They stay callable without a pod. */
+  /** The service names and named ports of all Kubernetes Services that have a virtual IP, even those without pods. */
   readonly names: readonly string[]
   readonly records: readonly FederatedKubernetesService[]
   /**
-   * The case-folded services that only their record announces. A datacenter that knew such a service without its record
-   * would send the calls to all of its ports to the default port.
+   * The case-folded names of the services with named ports, which must be published only through `records`. A
+   * datacenter that had just the service's name would route traffic for every port to the default port.
    */
   readonly needRecord: ReadonlySet<string>
   /** The services whose records or pods exceed MAX_PUBLISHED_BYTES. */
   readonly omitted: readonly string[]
 }
 
-/** Returns what this datacenter publishes, in a stable order. It reads no instances. */
+/**
+ * Returns the Kubernetes Services to publish in the federation state, in a stable order. Reads no service instances, so
+ * instance changes do not fire the caller's watch.
+ */
 export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServices {
   const byService = recordsByService(tx)
   if (byService.size === 0) return { names: [], records: [], needRecord: new Set(), omitted: [] }
-  // The virtual IPs also cover the pods that are being restarted, and respect the limits on pods.
+  // Take the pod names from the virtual IP table, which includes restarting pods and already enforces the pod limits.
   const held = Map.groupBy(
     tx.virtualAddresses.all().map(({ Service }) => parseUpstreamId(Service, '')),
     ({ service, datacenter }) => (datacenter === '' ? foldCase(service) : ''),
@@ -63,12 +66,15 @@ const federated = ({ Service, Ports, SessionAffinity }: KubernetesService, hosts
     SessionAffinity,
   })
 
-/** A record without its pods, or the pods that it adds. */
+/** A piece of a record that can be omitted separately to meet the size limit: the base record, or its list of pods. */
 interface Part {
   /** The record to publish if this part fits. */
   readonly record: FederatedKubernetesService
   readonly bytes: number
-  /** Lower ranks are kept longer: 0 for a service that cannot be called without its record, 2 for pods. */
+  /**
+   * Higher ranks are dropped first. 0: a base record with named ports, without which the service cannot be called. 1:
+   * any other base record. 2: a list of pods.
+   */
   readonly rank: number
 }
 
@@ -79,7 +85,10 @@ function partsOf(record: FederatedKubernetesService): readonly Part[] {
   return record.Hosts === null ? [base] : [base, { record, bytes: sizeOf(record) - base.bytes, rank: 2 }]
 }
 
-/** Takes the excess from the namespaces that use the most space, so that one tenant cannot displace the others. */
+/**
+ * Trims the records to `MAX_PUBLISHED_BYTES`. The namespaces that use the most space are trimmed first, so that one
+ * tenant cannot displace the others.
+ */
 function withinLimit(
   all: readonly FederatedKubernetesService[],
 ): Pick<PublishedKubernetesServices, 'records' | 'omitted'> {
@@ -106,7 +115,10 @@ function withinLimit(
 
 const comparableForms = new WeakMap<object, string>()
 
-/** Serializes records for comparison. The result is memoized, because every change to an instance compares them. */
+/**
+ * Serializes records for comparison. The result is memoized, because they are compared after every service instance
+ * change.
+ */
 export function comparableRecords(records: readonly FederatedKubernetesService[]): string {
   if (records.length === 0) return ''
   const text = comparableForms.get(records) ?? JSON.stringify(records.map(FederatedKubernetesService.toJson))

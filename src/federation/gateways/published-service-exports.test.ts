@@ -49,7 +49,7 @@ async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
     ...{ state, primary, publisher },
     within: (limitBytes: number) => state.read((tx) => publishedServiceExports(tx, limitBytes)).value,
     stored: () => state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value,
-    /** Lets time pass in ten steps. A sidecar changes in each, which wakes the publisher. */
+    /** Advances the clock in ten steps, and changes a sidecar in each step to wake the publisher. */
     pass: async (ms: number) => {
       for (let step = 0; step < 10; step++) {
         const sidecar = NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Port: ++Port })

@@ -1,5 +1,6 @@
 /**
- * The exports of Multi-Cluster Services that a datacenter shares in its federation state.
+ * Selects the ServiceExports (Kubernetes Multi-Cluster Services API) that a datacenter publishes in its federation
+ * state.
  *
  * Source: docs/protocol/federation.md §5.
  */
@@ -11,7 +12,10 @@ import type { ReadTx, State, StateReadResult } from '#state'
 
 /** The size that a federation state can have and still fit into one store transaction. */
 const MAX_STATE_BYTES = 928 * 1024
-/** The space for exports changes in steps, so that one new service rarely changes what is published. */
+/**
+ * The size budget for exports is rounded down to a multiple of this, so that registering one more service rarely
+ * changes which exports fit.
+ */
 const STEP_BYTES = 16 * 1024
 
 export interface PublishedServiceExports {
@@ -20,7 +24,7 @@ export interface PublishedServiceExports {
   readonly omitted: readonly string[]
 }
 
-/** Returns the space that the rest of a federation state leaves. Gateways, services and ports matter more. */
+/** Returns the bytes left for exports in a federation state. Gateways, services and ports take priority. */
 function spaceForExports(otherBytes: number): number {
   const free = Math.floor((MAX_STATE_BYTES - otherBytes) / STEP_BYTES) * STEP_BYTES
   return Math.max(0, Math.min(SERVICE_EXPORT_LIMITS.sharedBytes, free))
@@ -28,7 +32,10 @@ function spaceForExports(otherBytes: number): number {
 
 const comparableForms = new WeakMap<object, string>()
 
-/** Serializes exports for comparison. The result is memoized, because every change to an instance compares them. */
+/**
+ * Serializes exports for comparison. The result is memoized, because they are compared after every service instance
+ * change.
+ */
 export function comparableExports(records: readonly ServiceExport[]): string {
   const text =
     comparableForms.get(records) ??
@@ -37,12 +44,15 @@ export function comparableExports(records: readonly ServiceExport[]): string {
   return text
 }
 
-/** An export without its endpoints, or the endpoints that it adds. */
+/** A piece of an export that can be omitted separately to meet the size limit: the base record, or its endpoints. */
 interface Part {
   /** The record to publish if this part fits. */
   readonly record: ServiceExport
   readonly bytes: number
-  /** Lower ranks are kept longer. Only a headless Service needs its endpoints to be called. */
+  /**
+   * Higher ranks are dropped first. 0: a base record. 1: the endpoints of a headless Service, which cannot be called
+   * without them. 2: the endpoints of a ClusterIP Service.
+   */
   readonly rank: number
 }
 
@@ -54,7 +64,10 @@ function partsOf(record: ServiceExport): readonly Part[] {
   return [base, { record, bytes: bytes - base.bytes, rank: record.Headless ? 1 : 2 }]
 }
 
-/** Takes the excess from the namespaces that use the most space, so that one tenant cannot displace the others. */
+/**
+ * Returns the ServiceExports to publish, trimmed to `limitBytes`. The namespaces that use the most space are trimmed
+ * first, so that one tenant cannot displace the others.
+ */
 export function publishedServiceExports(tx: ReadTx, limitBytes: number): PublishedServiceExports {
   const all = tx.isMultiClusterEnabled() ? tx.serviceExports.all().slice(0, SERVICE_EXPORT_LIMITS.exports) : []
   const parts = [...Map.groupBy(all.flatMap(partsOf), ({ record }) => record.Namespace).values()].flatMap((own) => {
@@ -69,7 +82,7 @@ export function publishedServiceExports(tx: ReadTx, limitBytes: number): Publish
   const kept = new Map<string, ServiceExport>()
   const omitted = new Set<string>()
   let total = 0
-  // No call depends on the endpoints of a ClusterIP Service, so they only get the space that all namespaces leave.
+  // Routing does not need the endpoints of a ClusterIP Service, so add them last, after all namespaces' other data.
   const isOptional = ({ rank }: Part) => Number(rank === 2)
   for (const { record, bytes } of parts.sort((a, b) => isOptional(a) - isOptional(b) || a.used - b.used)) {
     total += bytes
@@ -86,7 +99,7 @@ interface Dependencies {
   readonly metrics: Metrics
 }
 
-/** Reads the exports to publish, only after a change, and reports those that do not fit. */
+/** Caches the ServiceExports to publish until they change, and logs a warning if some exceed the size limit. */
 export class ExportPublisher {
   readonly #dependencies: Dependencies
   #last: (StateReadResult<PublishedServiceExports> & { readonly limitBytes: number }) | undefined
@@ -95,7 +108,10 @@ export class ExportPublisher {
     this.#dependencies = dependencies
   }
 
-  /** @param otherBytes - the size of the rest of the federation state */
+  /**
+   * Returns the ServiceExports that fit in the federation state.
+   * @param otherBytes - the size of the rest of the federation state
+   */
   read(otherBytes: number): StateReadResult<PublishedServiceExports> {
     const { state, log, metrics } = this.#dependencies
     const [last, limitBytes] = [this.#last, spaceForExports(otherBytes)]
@@ -106,7 +122,7 @@ export class ExportPublisher {
     if (omitted.length > 0 && !last?.value.omitted.length) {
       const facts = { omitted: omitted.length, first: omitted[0], limitBytes }
       log.warn(
-        'too many ServiceExports for the federation state: other datacenters lack some, or their endpoints',
+        'too many ServiceExports for the federation state: some exports or their endpoints are not published',
         facts,
       )
     }

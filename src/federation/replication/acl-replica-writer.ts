@@ -166,7 +166,10 @@ export class AclReplicaWriter {
     }
   }
 
-  /** @returns false if other ACL objects have changed too, so that the caller must replicate all of them */
+  /**
+   * Applies a token diff without touching policies and roles.
+   * @returns false if other ACL objects have changed too, so that the caller must replicate all of them
+   */
   async #replicateTokens(
     { deletions, upserts }: ReplicationDiff<ListedToken>,
     round: ReplicationRound,
@@ -416,8 +419,8 @@ export function withoutPrimaryIndexes<T extends object>(record: T): T {
 }
 
 /**
- * Stores a token's replica. A promoted primary has only the hashes of the older tokens, so a datacenter that knows such
- * a token's secret keeps it.
+ * Stores a token's replica. If the primary sends only a hash and the matching SecretID is stored locally, the SecretID
+ * is retained. This happens after a promotion: the new primary has only hashes of the tokens created before it.
  */
 export function putTokenReplica(tx: WriteTx, token: ACLToken): void {
   const SecretID = tx.aclTokens.get(token.AccessorID)?.SecretID ?? ''

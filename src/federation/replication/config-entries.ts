@@ -98,8 +98,8 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
 }
 
 /**
- * Sorts the intentions entries of namespaces after those of services, and the entry for `*` last. If the intentions do
- * not fit in one transaction, a wildcard entry is then written only after the entries that override it.
+ * Sorts `service-intentions` entries by destination: exact service names, then namespace wildcards, then `*`. If the
+ * intentions do not fit in one transaction, a wildcard entry is then written only after the entries that override it.
  */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
   return nameBreadth(configEntryName(one)) - nameBreadth(configEntryName(other))

@@ -78,12 +78,14 @@ export class PrimaryIdentity {
   }
 
   /**
+   * Verifies the primary's identity from its CA roots response, and records the result.
    * @param roots - the primary's current CA roots
    * @param source - the datacenter that has sent them
    * @throws PRIMARY_REPLACED, OWN_DATA
    */
   async check(roots: PrimaryRoots, source = this.#datacenter): Promise<void> {
-    // Recording the old primary's store under the new primary's name would make the new primary look replaced.
+    // Discard a response from the previous primary. If its identity were stored under the new primary's name, the new
+    // primary would then be rejected with PRIMARY_REPLACED.
     if (source !== this.#datacenter) throw new Error(`datacenter "${source}" is no longer the primary`)
     const { state, log } = this.#dependencies
     const found = primaryFingerprintOf(roots)
@@ -180,14 +182,16 @@ export class PrimaryIdentity {
   }
 
   /**
+   * Updates the stored identity of the primary with a check-and-set.
    * @param known - the record that the change is based on; a newer decision is not overwritten
    * @returns whether the change was written
    */
   async #write(change: Change, known: FollowedPrimary | undefined): Promise<boolean> {
-    // `Copies` records the policies and roles that `follow-primary -keep` copied to a primary. If a cluster was
-    // awaiting acceptance before, `Copies` becomes unknown (null): that cluster may have received policies and roles at
-    // the time, and may have come back. For the primary being replicated, `Copies` is retained, because this write
-    // happens before the first replication round deletes the original policies and roles.
+    // `Copies` lists the policies and roles that `follow-primary -keep` copied to a primary.
+    // - If a cluster was already awaiting acceptance, set it to null (unknown): that cluster may have received copies
+    //   earlier, and may have come back.
+    // - If this write is about the accepted primary, retain it: the first replication round may not have deleted the
+    //   original policies and roles yet.
     const kept = change.Offered === '' ? known?.Copies : undefined
     const Copies = known?.Offered ? null : (kept ?? CopiedAclIds.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })

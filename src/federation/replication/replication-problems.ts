@@ -39,7 +39,7 @@ export class ReplicationProblems {
     this.#startedWallMs = dependencies.clock.wallMs()
   }
 
-  /** @param isReachable - whether the primary is reachable */
+  /** Returns the replication status of each record type. @param isReachable - whether the primary is reachable */
   status(isReachable: boolean): Readonly<Record<string, ReplicationTypeStatus>> {
     const now = this.#dependencies.clock.wallMs()
     const types = Object.entries(this.#dependencies.replication()).map(([name, type]) => {

@@ -88,7 +88,10 @@ export interface ReplicatedType<T extends ReplicatedRecord> {
   untilWritten?(signal: AbortSignal): Promise<void>
   /** Returns a record's key, even if the record was only partly decoded. */
   keyOf(record: unknown): string
-  /** @param lastIndex - the index of the last successful round; 0 for a full resync */
+  /**
+   * Diffs the local records against the primary's.
+   * @param lastIndex - the index of the last successful round; 0 for a full resync
+   */
   compare(local: readonly T[], remote: readonly T[], lastIndex: number): ReplicationDiff<T>
   apply(difference: ReplicationDiff<T>, round: ReplicationRound): Promise<void>
 }

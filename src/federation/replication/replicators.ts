@@ -90,12 +90,12 @@ export class Replicators {
     return this.#options.primaryDatacenter
   }
 
-  /** Forgets the status that the leader reported, because it describes the replication from another primary. */
+  /** Clears the replication status cached from the leader. Called when the primary changes. */
   forgetLeaderStatus(): void {
     this.#leaderStatus = {}
   }
 
-  /** @returns a function that stops only what this call has started */
+  /** Starts all replicators. @returns a function that stops only what this call has started */
   start(endpoints: Endpoints): () => void {
     // The server's previous leadership term may not have been stopped yet.
     this.stop()
@@ -127,7 +127,8 @@ export class Replicators {
       replicatedFederationStates(state, async (minIndex, round) => {
         requireFederationStates()
         const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
-        // The primary may have forgotten an eviction that this datacenter has kept (trust/replica.ts).
+        // Skip datacenters that the local trust record lists as former members. A primary that was restored from an
+        // older snapshot may no longer know that they were evicted (trust/replica.ts).
         const trust = state.read((tx) => tx.federationTrust()).value
         return toPrimaryList(
           reply,
@@ -187,7 +188,7 @@ export class Replicators {
       if (secret === known) return
       known = secret
       if (replicatesTokens === endpoints.acl.replicatesTokens) return this.resync()
-      // A datacenter that has just been converted replicates tokens from now on.
+      // Switching to a member credential has enabled token replication, so restart with the right set of replicators.
       this.stop()
       this.#startAll(endpoints)
     })

@@ -67,7 +67,7 @@ export interface TokenAuditDependencies {
   readonly endpoints: Endpoints
   readonly copies: Pick<AclReplicaWriter, 'withLock'>
   readonly term: Pick<ReplicationTerm, 'begin' | 'end'>
-  /** @throws if the primary is not the replicated cluster, or is unreachable */
+  /** Verifies the primary's identity. @throws if the primary is not the replicated cluster, or is unreachable */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
   readonly clock: Clock
   readonly log: Logger
@@ -127,7 +127,7 @@ export class TokenAudit {
     const { state, endpoints } = this.#dependencies
     // Verify the primary's identity first, because the requests carry token SecretIDs.
     await round.confirmPrimary()
-    // A hashed replica has no secret with which it could read itself.
+    // Skip tokens that are stored only as hashes: the audit needs a token's SecretID to look it up in the primary.
     const held = storedGlobalTokens(state).filter(({ SecretID }) => SecretID !== '')
     if (!(await this.#wereReplicated(held, round))) return
     const replicationToken = endpoints.acl.replicationToken()
@@ -161,7 +161,10 @@ export class TokenAudit {
     return typeof theirs === 'object' && Date.parse(theirs.token.CreateTime) === Date.parse(ours.CreateTime)
   }
 
-  /** @returns the primary's version of the tokens that are still valid */
+  /**
+   * Deletes the local replicas of tokens that the primary has revoked.
+   * @returns the primary's version of the tokens that are still valid
+   */
   async #deleteRevoked(tokens: readonly ACLToken[], round: ReplicationRound): Promise<ExpandedToken[]> {
     const { state, log } = this.#dependencies
     const valid: ExpandedToken[] = []

@@ -1,6 +1,6 @@
 /**
  * Builds the federation secret of a running primary from its files and its HTTP API. The primary can be a Consul
- * datacenter, because routes of Hanse are used only if the server advertises them.
+ * datacenter, because Hanse-specific API routes are used only if the server advertises them.
  */
 import { formatHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, type HttpClient, KEYRING, listOf, mapOf } from '#client'
@@ -20,7 +20,7 @@ const SERVER_CA = { path: '/v1/federation/server-ca', kind: ServerCAExport } as 
 
 /** The parts of the federation secret that are read from the primary's files. */
 export interface SecretFiles {
-  /** Reads the CA's files. They are not needed once the primary has generated the CA of the servers. */
+  /** Reads the server CA's certificate and key from disk. Not called if the primary generated that CA itself. */
   ca(): Pick<FederationSecret, 'caCert' | 'caKey'>
   /** The replication token, if ACLs are enabled. */
   readonly replicationToken?: string
@@ -51,7 +51,7 @@ export async function exportFederationSecret(client: HttpClient, files: SecretFi
   }
 }
 
-/** Returns a CA that the federation trusts now, which after a rotation is no longer the one in the files. */
+/** Returns the federation's current server CA. After a CA rotation, it differs from the CA in the files. */
 async function serverCaOf(client: HttpClient, self: AgentSelf, files: SecretFiles) {
   if (self.Member.Tags?.['ft_tr'] !== '1') return files.ca()
   const { CertPEM, KeyPEM, Source } = await client.get(SERVER_CA)
@@ -69,7 +69,7 @@ async function serverCaOf(client: HttpClient, self: AgentSelf, files: SecretFile
  * gossip is not encrypted.
  *
  * @param self - the `/v1/agent/self` response, if already fetched
- * @param preferred - the pool to read; the keys of the two pools differ in an invited datacenter
+ * @param preferred - the gossip pool to read. The LAN and WAN keys differ in a datacenter that joined by invitation
  * @throws the client's errors
  */
 export async function gossipKeyInUse(

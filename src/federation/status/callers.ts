@@ -1,5 +1,5 @@
 /**
- * Reports servers that do not support restricting an intention's source to one datacenter, or namespace wildcards. Such
+ * Reports servers that lack support for two intention features: datacenter-scoped sources and namespace wildcards. Such
  * servers deny more calls than the intentions specify.
  */
 import { isNamespaceWildcard } from '#base'
@@ -17,7 +17,7 @@ function listed(servers: Servers): string {
   return `${names.join(', ')}${servers.length > names.length ? ` and ${servers.length - names.length} more` : ''}`
 }
 
-/** @param unaware - the servers that do not support namespace wildcards */
+/** Reports a problem if intentions use namespace wildcards, which the `unaware` servers do not support. */
 export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
   if (unaware.length === 0) return []
   const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
@@ -29,13 +29,13 @@ export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: S
   return [
     {
       Code: 'NAMESPACE_WILDCARDS_DENIED',
-      Message: `Some intentions, such as those of "${called.Name}", have a namespace wildcard. These servers do not support such wildcards, so they ignore an allow, and apply a deny to all namespaces: ${listed(unaware)}`,
+      Message: `Some intentions, such as those of "${called.Name}", have a namespace wildcard. These servers do not support such wildcards, so they ignore wildcard allow intentions and apply wildcard deny intentions to all namespaces: ${listed(unaware)}`,
       Hint: 'upgrade these servers, or name each service in the intentions',
     },
   ]
 }
 
-/** @param unaware - the servers that do not support such intentions */
+/** Reports a problem if intentions restrict a source to one datacenter, which the `unaware` servers do not support. */
 export function scopedIntentionProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
   if (unaware.length === 0) return []
   const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value

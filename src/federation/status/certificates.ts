@@ -59,7 +59,7 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   wan: {
     title: 'Server certificate for other datacenters',
     hint: ({ datacenter, primaryDatacenter }) =>
-      `datacenter "${primaryDatacenter}" renews it while it is valid: restore the connection. After it has expired, run there: hanse federation invite -dc ${datacenter}`,
+      `restore the connection to datacenter "${primaryDatacenter}", which renews the certificate. If the certificate has already expired, run in that datacenter: hanse federation invite -dc ${datacenter}`,
   },
   'server CA': {
     title: 'CA of the servers',

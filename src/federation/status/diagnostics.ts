@@ -115,7 +115,8 @@ export class Diagnostics {
     const { router, wan } = this.#dependencies
     const { datacenter, primaryDatacenter, domain, nodeName } = this.#options
     const names = new Set([datacenter, primaryDatacenter, ...router.datacenters()])
-    // Until an invitation names the primary, the problems of the join say what is wrong.
+    // Hide the placeholder that stands for the primary until an invitation is redeemed. Join failures are reported
+    // separately.
     names.delete(PENDING_PRIMARY)
     const certificates = this.#dependencies.certificates()
     return {

@@ -104,7 +104,7 @@ export interface History {
 
 /** The queried server's view of the federation, plus its leader's history. */
 export interface FederationStatus extends FederationView, History {
-  /** Empty outside a federation through mesh gateways. */
+  /** The state of each security protection of the federation. Empty unless it is federated through mesh gateways. */
   readonly Protections: readonly Protection[]
 }
 

@@ -1,8 +1,10 @@
 /**
  * Decides which datacenter is the primary, from the records in the store.
  *
- * A promotion outranks a local choice that was made before it, and both outrank `primary_datacenter`. A local choice is
- * an accepted invitation, or an edit of `primary_datacenter` that overrules an earlier promotion or invitation.
+ * Two things in the store can override the `primary_datacenter` setting, and the more recent one wins:
+ * - A promotion (`hanse federation promote`), recorded in the trust record.
+ * - A local choice: this datacenter redeemed an invitation, or its operator edited `primary_datacenter` after a
+ *   promotion or invitation.
  */
 import type { ReadTx, WriteTx } from '#state'
 
@@ -24,7 +26,7 @@ function choiceIn(tx: Pick<ReadTx, 'trustSecrets'>): Choice | undefined {
   return text === undefined ? undefined : (JSON.parse(text) as Choice)
 }
 
-/** Returns the primary that the store names, or undefined if `primary_datacenter` applies. */
+/** Returns the primary datacenter recorded in the store, or undefined if the `primary_datacenter` setting applies. */
 export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>): NamedPrimary | undefined {
   const trust = tx.federationTrust()
   const choice = choiceIn(tx)
@@ -34,7 +36,7 @@ export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets
   return { Datacenter: trust.Primary, Gateways: [] }
 }
 
-/** Makes all servers of this datacenter follow a primary, until the next promotion. */
+/** Records which datacenter all local servers treat as the primary. The choice applies until the next promotion. */
 export function choosePrimary(tx: WriteTx, { Datacenter, Gateways }: NamedPrimary): void {
   const choice: Choice = { Datacenter, Gateways, Epoch: tx.federationTrust()?.Epoch ?? 0 }
   tx.putTrustSecret(CHOICE, JSON.stringify(choice))

@@ -37,7 +37,7 @@ export const membershipError = errorTable({
   REMOVE_PRIMARY: {
     status: 400,
     message: ({ datacenter }: { datacenter: string }) => `Cannot remove datacenter "${datacenter}": it is the primary`,
-    hint: () => 'first make another datacenter the primary, by running there: hanse federation promote',
+    hint: () => 'promote another datacenter first. Run in that datacenter: hanse federation promote',
   },
   EVICT_OWN_DATACENTER: {
     status: 400,
@@ -55,6 +55,6 @@ export const membershipError = errorTable({
     status: 500,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
       `Cannot replicate the list of members from "${datacenter}": ${reason}`,
-    hint: () => 'to see which primary each datacenter follows, run there: hanse federation status',
+    hint: () => 'check that all datacenters agree on the primary. Run in each datacenter: hanse federation status',
   },
 })

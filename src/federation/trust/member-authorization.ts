@@ -63,7 +63,7 @@ export function memberOperation<A extends MemberArgs, R>(operation: {
     access: 'call',
     ...operation,
     scope: 'primary',
-    // An empty name would be no restriction at all.
+    // Replace an invalid name with "-", because an empty string would allow callers from any datacenter.
     callers: ({ Member }) => (isDatacenterName(Member) ? Member : '-'),
     publicReason: 'authorizeMember() checks the credential, which is not an ACL token',
     run: async (context, args) => operation.run(context, args, await authorizeMember(context, args)),

@@ -6,7 +6,7 @@ import type { ReadTx, State } from '#state'
 import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
 
 const RETRY: BackoffLimits = { minMs: 100, maxMs: 2_000 }
-/** A burst of changes causes one run. */
+/** Delay that coalesces a burst of changes into one run. */
 const DEBOUNCE_MS = 10
 const RESYNC_MS = 30_000
 
@@ -66,7 +66,7 @@ export function reconcile(
       await sleep(clock, DEBOUNCE_MS, signal).catch(() => undefined)
     }
   }
-  // Start after the caller has received the function, because `work` may use it.
+  // Defer the first run, because `work` may call the trigger function that is returned below.
   queueMicrotask(() => void run())
   return () => {
     isDue = true

@@ -18,13 +18,13 @@ import type { State } from '#state'
 import { membershipError } from './errors.ts'
 import { authorizeMember, memberOperation } from './member-authorization.ts'
 
-/** How long the primary holds a request for a record that has not changed. */
+/** Maximum wait time of the blocking query for the trust record. */
 export const RECORD_WAIT_MS = 30_000
 /** Limits how far one request raises the version, so that a hostile member cannot exhaust the number range. */
 const MAX_VERSION_STEP = 100_000
 const MAX_REPORT_BYTES = 256 * 1024
 const MAX_REPORTED_SERVERS = 64
-/** Names from a report appear in the output of commands, and in the record as reasons to wait. */
+/** Limits the names in a member's report, because they are copied into CLI output and into the trust record. */
 const MAX_REPORTED_NAME_LENGTH = 256
 
 function digestOf(trust: FederationTrust): string {
@@ -32,7 +32,10 @@ function digestOf(trust: FederationTrust): string {
   return createHash('sha256').update(bytes).digest('hex')
 }
 
-/** After a snapshot restore, raises the version above the member's, because members accept no older record. */
+/**
+ * Raises the trust record's version above the member's version if the primary is behind, as after a snapshot restore.
+ * Members reject a record with a lower version.
+ */
 async function overtake(state: Pick<State, 'write'>, known: TrustRecordRequest): Promise<void> {
   await state.write((tx) => {
     const trust = tx.federationTrust()
@@ -65,12 +68,12 @@ export function recordOperation(
     args: TrustRecordRequest,
     reply: TrustRecordReply,
     async run(context, args) {
-      // This is also a read barrier, so a server that has lost its store fails here and does not hold the request.
+      // This write is also a read barrier: a server that is cut off from its store fails here instead of blocking.
       await overtake(state, args)
       await endpoints().waiterSlots.withSlot(`member ${args.Member}`, context.signal(), (signal) =>
         untilChanged(context, args.Digest, signal),
       )
-      // The change may have been this member's eviction.
+      // Authorize again, because the member may have been evicted during the wait.
       await authorizeMember(context, args)
       const Trust = state.read((tx) => tx.federationTrust()).value ?? null
       return TrustRecordReply.of({ Trust, Digest: Trust ? digestOf(Trust) : '' })
@@ -78,7 +81,7 @@ export function recordOperation(
   })
 }
 
-/** @throws MEMBER_REPORT_INVALID */
+/** Validates the sender, size and names of a member's trust report. @throws MEMBER_REPORT_INVALID */
 export function checkReport(report: MemberReport, datacenter: string): void {
   const invalid = (reason: string) => membershipError('MEMBER_REPORT_INVALID', { datacenter, reason })
   if (report.Datacenter !== datacenter) throw invalid('a datacenter may report only for itself')

@@ -1,11 +1,11 @@
 /**
- * How the primary enters itself, and the datacenters that join with the federation secret, in the trust record. Pure.
+ * Adds members to the trust record: the primary itself, and datacenters that join with the federation secret. Pure.
  */
 import { type Random, uuid } from '#base'
 import { activeMember, activeMembers, isFormerMember, withMember } from '#ca'
 import { FederationMember, type FederationTrust } from '#codec'
 
-/** Limits the record, which every datacenter stores as one value. */
+/** Bounds the size of the trust record, which every datacenter stores as one value. */
 export const MAX_ACTIVE_MEMBERS = 512
 const MAX_REPLICATION_ACCESSORS = 16
 
@@ -36,8 +36,8 @@ function withNewMember(
 }
 
 /**
- * Makes the record name this datacenter as the primary. A record that names another primary is a replica from before
- * an operator changed `primary_datacenter`. Returns the same object if nothing changes.
+ * Sets this datacenter as the primary in the trust record. The record can list a different primary if it was replicated
+ * before an operator changed `primary_datacenter`. Returns the same object if nothing changes.
  */
 export function withPrimary(trust: FederationTrust, datacenter: string, sources: RegistrationSources): FederationTrust {
   // The primary that `hanse federation promote` has chosen takes precedence over the configuration.
@@ -48,7 +48,7 @@ export function withPrimary(trust: FederationTrust, datacenter: string, sources:
 }
 
 /**
- * Enters a datacenter that has proven that it belongs to the federation, unless it was evicted or has left. Returns the
+ * Adds an authenticated datacenter to the trust record as a member, unless it was evicted or has left. Returns the
  * same object if nothing changes.
  *
  * @param accessor - the accessor ID of the replication token that the datacenter has presented, if any

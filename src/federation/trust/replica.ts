@@ -1,9 +1,9 @@
 /**
  * Decides what a secondary stores when the primary sends its trust record. Pure.
  *
- * A primary that was restored from a snapshot, or replaced, may have forgotten an eviction. The secondary then keeps
- * the eviction in its replica and reports it. The primary does not adopt the eviction, because a hostile secondary
- * could otherwise evict any datacenter.
+ * A primary that was restored from a snapshot, or replaced, may have no record of an eviction. The secondary then
+ * retains the eviction in its replica, and reports it to the primary. The primary does not apply reported evictions,
+ * because that would let a hostile secondary evict any datacenter.
  */
 import { activeMember, isFormerMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
@@ -30,12 +30,13 @@ export function refusalOf(
     return `its record is from before the promotion of "${stored.Primary}"`
   }
   if (stored.Primary !== primary) return undefined
-  // A restored primary raises its version above this one when it sees the request (record-operations.ts).
+  // Reject an older version. A primary that was restored from a snapshot recovers by raising its version above the one
+  // in this secondary's request (record-operations.ts).
   const isOlder = received.Epoch === stored.Epoch && received.Version < stored.Version
   return isOlder ? `its record has version ${received.Version}, and this datacenter has ${stored.Version}` : undefined
 }
 
-/** Returns the received record, plus the evictions of the stored record that it lacks. */
+/** Returns the trust record to store: the primary's record, plus any locally known evictions that the primary lacks. */
 export function replicaOf(stored: FederationTrust | undefined, received: FederationTrust, own: string): Replica {
   const isEnded = (id: string) => received.Members?.some(({ ID, Status }) => ID === id && Status !== 'active')
   const forgotten = (stored?.Members ?? []).filter(

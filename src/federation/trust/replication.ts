@@ -9,10 +9,10 @@ import { RECORD_WAIT_MS } from './record-operations.ts'
 import { putReplica, refusalOf, replicaOf } from './replica.ts'
 import type { TrustCore } from './trust-core.ts'
 
-/** Time for the round trip, in addition to the time for which the primary holds the request. */
+/** Allowance for the network round trip, added to the blocking query's wait time to get the RPC timeout. */
 const ROUND_TRIP_MS = 10_000
 
-/** @returns a function that retries immediately after a failure */
+/** Replicates the trust record until `signal` aborts. @returns a function that retries immediately after a failure */
 export function replicateTrust(
   core: TrustCore,
   identity: Pick<PrimaryIdentity, 'confirm'>,
@@ -23,7 +23,7 @@ export function replicateTrust(
   let digest = ''
   let request = new AbortController()
   const round = async () => {
-    // Consul logs every unknown RPC as an error.
+    // Do not call a primary that lacks this RPC: Consul would log each attempt as an error.
     if (!core.primarySupportsTrust) return
     const { primary } = core
     const { Primary = '', Epoch = 0, Version = 0 } = core.record() ?? {}

@@ -16,12 +16,12 @@ const SERVER_TIMEOUT_MS = 2_000
 const RESEND_MS = 20_000
 
 export class Reporter {
-  /** Supplies `StaleSecrets` on the leader. */
+  /** Returns the outdated Kubernetes Secrets to include in the report. Called on the leader. */
   staleSecrets: () => readonly string[] = () => []
   readonly #core: TrustCore
   readonly #sources: ReportSource[] = []
   #sent: { readonly bytes: Buffer; readonly atMs: number } | undefined
-  /** Set while this server is the leader. */
+  /** Triggers collecting and sending the datacenter's report. Set only while this server is the leader. */
   #gather: (() => void) | undefined
   #notifyLeader = () => {}
 
@@ -84,7 +84,7 @@ export class Reporter {
     return ServerTrustReport.of(Object.assign(base, ...this.#sources.map((source) => source())))
   }
 
-  /** Runs on every server. */
+  /** Notifies the leader whenever this server's report may have changed. Runs on every server. */
   start(signal: AbortSignal): void {
     const core = this.#core
     const notify = async () => {
@@ -102,7 +102,7 @@ export class Reporter {
     signal.addEventListener('abort', stop, { once: true })
   }
 
-  /** Runs on the leader. */
+  /** Collects the servers' reports and sends them to the primary. Runs on the leader. */
   lead(signal: AbortSignal): void {
     const send = () => this.#send(signal)
     const gather = reconcile('report to the primary', signal, send, this.#core.dependencies)

@@ -1,5 +1,5 @@
 /**
- * Tests who may report to the primary, what a report may contain, and what it counts for.
+ * Tests the authorization and validation of members' trust reports, and how the primary evaluates them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

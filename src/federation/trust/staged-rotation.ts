@@ -1,5 +1,6 @@
 /**
- * The steps in which one kind of trust material is replaced without a failed call. This file contains only types.
+ * The interface for rotating one kind of trust material (a CA, the gossip keys or tokens) without downtime. This file
+ * contains only types.
  *
  * The primary's leader runs the steps in the order in which they are declared. Every step is idempotent and keeps its
  * progress in the store, because another leader may repeat the step. A rotation can be superseded at any step, so
@@ -18,25 +19,31 @@ export interface RotationRun {
   readonly signal: AbortSignal
 }
 
-/** Does what can be done now. @returns what the step is still waiting for; empty once the step is complete */
+/**
+ * Advances a rotation step as far as possible without waiting.
+ * @returns what the step is still waiting for; empty once the step is complete
+ */
 export type RotationStep = (run: RotationRun) => Promise<readonly RotationWait[]>
 
-/** What the operator is told about one kind of trust material. */
+/** The effects of rotating one kind of trust material, as reported to the operator. */
 export interface RotationOutlook {
   /** The datacenters that the rotation would break. The primary refuses to start the rotation if there are any. */
   readonly preventedBy?: readonly RotationWait[]
-  /** What stops working, as noun phrases. */
+  /** Descriptions of the credentials that the rotation revokes, such as "every gossip key". */
   readonly revokes?: readonly string[]
-  /** What the operator has to do afterwards, as sentences. */
+  /** Manual follow-up tasks for the operator, as full sentences. */
   readonly remaining?: readonly string[]
 }
 
 /** The rotation of one kind of trust material. */
 export interface StagedRotation {
-  /** Runs in the primary before and after a rotation, and changes nothing. */
+  /**
+   * Describes the rotation's effects for the operator. Read-only; called in the primary before and after a rotation.
+   */
   outlook?(request: { readonly compromised: boolean }): RotationOutlook
   /**
-   * Runs in the transaction that records an operator's request, for changes that must leave an attacker no time.
+   * Runs in the transaction that records an operator's request, for changes that must take effect before an attacker
+   * can react.
    *
    * @param request.managementSecret - the secret of the operator's new management token, which the CLI has already
    *   written to a file; empty unless ACLs are enabled and the rotation includes "tokens"
@@ -48,6 +55,6 @@ export interface StagedRotation {
   readonly activate: RotationStep
   /** Withdraws the old material, or schedules that, and is complete once every member has applied the change. */
   readonly retire: RotationStep
-  /** Runs in the transaction that records `retire` as complete, to delete what only the steps needed. */
+  /** Runs in the transaction that records `retire` as complete, to delete the rotation's temporary state. */
   end?(tx: WriteTx): void
 }

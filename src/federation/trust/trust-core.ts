@@ -1,6 +1,6 @@
 /**
- * The interface on which the components of federation trust build: the record, the members' reports, tasks and RPCs.
- * This file contains only types; trust-runtime.ts implements them.
+ * The shared interface of the federation trust components: the trust record (the federation's members and CAs), the
+ * members' reports, background tasks and RPCs. This file contains only types; trust-runtime.ts implements them.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { FederationTrust, MemberReport, RotationWait, ServerTrustReport } from '#codec'
@@ -38,13 +38,13 @@ export type TrustTask = (signal: AbortSignal) => void
 /** Supplies some fields of this server's report. */
 export type ReportSource = () => Partial<ServerTrustReport>
 
-/** What the components of federation trust share on one server. */
+/** The per-server state and services that all federation trust components use. */
 export interface TrustCore {
   readonly datacenter: string
   readonly nodeName: string
   readonly dependencies: TrustCoreDependencies
   readonly recordOperation: ReturnType<typeof recordOperation>
-  /** Where the owners of trust material register their StagedRotation. */
+  /** The rotation registry. Each component registers the steps that rotate its keys, CAs or tokens. */
   readonly rotations: RotationDriver
   readonly primary: string
   readonly isPrimary: boolean
@@ -52,20 +52,33 @@ export interface TrustCore {
   /** Whether the primary's servers are known, and at least one of them serves the trust RPCs. */
   readonly primarySupportsTrust: boolean
   record(): FederationTrust | undefined
-  /** Returns the record for a command. @throws TRUST_NOT_FEDERATED, TRUST_PRIMARY_UNSUPPORTED, TRUST_NOT_READY */
+  /**
+   * Returns the trust record, or throws an error that tells the operator why there is none.
+   * @throws TRUST_NOT_FEDERATED, TRUST_PRIMARY_UNSUPPORTED, TRUST_NOT_READY
+   */
   requireRecord(): FederationTrust
-  /** For the `checkSent` of a command. @throws TRUST_NOT_FEDERATED, TRUST_PRIMARY_UNSUPPORTED */
+  /**
+   * Checks that this server and the primary support federation trust. Operations call this from `checkSent`, before a
+   * request is forwarded to the primary.
+   * @throws TRUST_NOT_FEDERATED, TRUST_PRIMARY_UNSUPPORTED
+   */
   requireSupport(): void
-  /** Changes the record in the primary. `change` may run several times. @returns the record after the change */
+  /**
+   * Updates the trust record. Works only in the primary. `change` may run several times.
+   * @returns the record after the change
+   */
   update(change: (trust: FederationTrust) => FederationTrust): Promise<FederationTrust>
   /** Returns a member's latest report. Only the primary has reports. */
   reportOf(datacenter: string): MemberReport | undefined
   readonly view: MembersView
-  /** In the primary, returns the members, including the primary, whose reports do not show that every server passes. */
+  /**
+   * Returns the members (including the primary) that have a server which fails `check` or has not reported. Works only
+   * in the primary.
+   */
   waitingFor(check: ServerCheck, options?: WaitOptions): readonly RotationWait[]
   /** In the primary, returns the members that have not reported this version of the record, or a later one. */
   waitingForVersion(version: Pick<FederationTrust, 'Epoch' | 'Version'>, options?: WaitOptions): readonly RotationWait[]
-  /** Returns the members that run Consul or an earlier release, and so prevent the protections that need them. */
+  /** Returns the members that run Consul or an earlier release, and so do not support federation trust. */
   unsupportedMembers(): readonly RotationWait[]
   /** Adds fields to this server's report. Call reportChanged() whenever `source` would return something else. */
   contribute(source: ReportSource): void
@@ -74,7 +87,7 @@ export interface TrustCore {
   /** Returns this server's current report. */
   ownReport(): ServerTrustReport
   reportChanged(): void
-  /** Returns what this datacenter authenticates with in the primary; empty if it has nothing. */
+  /** Returns the member credential or replication token for calls to the primary; empty if there is neither. */
   credential(): string
   /** Calls a memberOperation() in the primary, and fills in the fields that authenticate this datacenter. */
   callPrimary<A extends MemberArgs, R>(
@@ -84,7 +97,7 @@ export interface TrustCore {
   ): Promise<R>
   /** Registers RPC operations. Call it before the endpoints are created. */
   addOperations(...operations: readonly AnyOperation[]): void
-  /** Registers a task, and starts it if this server is already running in that place. */
+  /** Registers a task for a server role (`place`), and starts it immediately if this server already has that role. */
   addTask(place: TaskPlace, start: TrustTask): void
   /**
    * Registers work that runs at the start, after each onChange() event and every 30 seconds. Failures are retried.

@@ -2,8 +2,8 @@
  * Runs the core of federation trust (trust-core.ts), and the tasks that the other trust components register.
  *
  * The primary's leader maintains the trust record (registration.ts). Each secondary's leader replicates it
- * (replication.ts), and every leader reports what its servers are using (reporter.ts). A change with several steps
- * waits until the reports show the previous step (waits.ts).
+ * (replication.ts), and every leader reports what its servers are using (reporter.ts). In a multi-step change, each
+ * step waits until the reports confirm that the previous step is applied (waits.ts).
  */
 import { compareTrustVersions } from '#ca'
 import {
@@ -56,7 +56,7 @@ export class TrustRuntime implements TrustCore {
   readonly #reporter = new Reporter(this)
   readonly #operations: AnyOperation[] = []
   readonly #tasks: { readonly place: TaskPlace; readonly start: TrustTask }[] = []
-  /** The signals of the places that this server currently is. */
+  /** For each role that this server has, the signal that aborts when it loses the role. */
   readonly #running = new Map<TaskPlace, AbortSignal>()
   readonly #listeners = new Set<() => void>()
   #retryReplication = () => {}
@@ -93,7 +93,7 @@ export class TrustRuntime implements TrustCore {
 
   get primarySupportsTrust(): boolean {
     const servers = this.dependencies.router.servers(this.primary).filter(({ status }) => status === 'alive')
-    // Before gossip has found the primary, a stored record shows that the primary has served them.
+    // If gossip has not found the primary yet, a replicated trust record proves that the primary supports the RPCs.
     if (servers.length === 0) return this.isPrimary || this.record() !== undefined
     return this.isPrimary || servers.some(({ trust }) => trust)
   }
@@ -211,7 +211,7 @@ export class TrustRuntime implements TrustCore {
     return () => void this.#listeners.delete(listener)
   }
 
-  /** Starts the tasks of every server. @returns a function that stops them */
+  /** Starts the tasks that run on every server. @returns a function that stops them */
   start(): () => void {
     return this.#enter(['server'])
   }
@@ -221,7 +221,7 @@ export class TrustRuntime implements TrustCore {
     return this.#enter(['leader', this.isPrimary ? 'primary' : 'secondary'])
   }
 
-  /** Retries what is waiting for the primary. */
+  /** Immediately retries replicating the trust record and reporting to the primary. */
   wake(): void {
     this.#retryReplication()
     this.#reporter.changed()
@@ -263,8 +263,8 @@ export class TrustRuntime implements TrustCore {
   }
 
   /**
-   * Creates the record, and enters the datacenters that have published a federation state. Gossip alone is not enough,
-   * because any member can invent datacenters there.
+   * Creates the trust record, and adds every datacenter that has published a federation state as a member. Appearing in
+   * gossip is not enough, because any member can announce fake datacenters through gossip.
    */
   async #register(): Promise<void> {
     const { state, clock, random } = this.dependencies

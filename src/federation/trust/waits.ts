@@ -7,15 +7,21 @@ import type { ServerMember } from '../wan/servers.ts'
 
 export type ReportingServer = Pick<ServerMember, 'node' | 'status' | 'isHanse' | 'trust'>
 
-/** Returns what a server has not done yet, as a phrase that follows the server's name, or undefined if nothing. */
+/**
+ * Checks one server's trust report. Returns undefined if it passes, and otherwise a phrase to print after the server's
+ * name, such as "has not applied the change yet".
+ */
 export type ServerCheck = (server: ServerTrustReport, member: FederationMember) => string | undefined
 
 export interface WaitOptions {
-  /** Also waits for a former primary that was lost. For steps that withdraw material which it would need to return. */
+  /**
+   * Whether to also wait for a former primary that was replaced while it was down. Set by steps that remove keys or CAs
+   * that this datacenter would need in order to rejoin.
+   */
   readonly includeLost?: boolean
 }
 
-/** The primary's knowledge of the members. */
+/** The primary's data about the member datacenters: the trust record, their reports, and their servers in gossip. */
 export interface MembersView {
   readonly trust: FederationTrust | undefined
   reportOf(datacenter: string): MemberReport | undefined
@@ -23,13 +29,15 @@ export interface MembersView {
   serversOf(datacenter: string): readonly ReportingServer[]
 }
 
-/** Returns why a datacenter cannot take part in federation trust, or undefined if nothing is known against it. */
+/**
+ * Returns why a datacenter cannot take part in federation trust, or undefined if all of its known servers support it.
+ */
 export function unsupportedReason(servers: readonly ReportingServer[]): string | undefined {
   const without = servers.find(({ trust }) => !trust)
   return without && `server "${without.node}" runs ${without.isHanse ? 'an earlier release of Hanse' : 'Consul'}`
 }
 
-/** Returns the members that a change must wait for. A datacenter whose servers have all left gossip delays nothing. */
+/** Returns the members that a change must wait for. Excludes datacenters whose servers have all left gossip. */
 export function presentMembers(
   trust: FederationTrust | undefined,
   { includeLost = false }: WaitOptions = {},
@@ -37,7 +45,7 @@ export function presentMembers(
   return activeMembers(trust).filter(({ Absent, Lost }) => !Absent && (includeLost || !Lost))
 }
 
-/** Returns the members that run Consul or an earlier release, or that may do so because they have never been seen. */
+/** Returns the members that run Consul or an earlier release, or whose version is still unknown. */
 export function unsupportedMembers(view: MembersView): readonly RotationWait[] {
   return presentMembers(view.trust).flatMap(({ Datacenter, JoinedBy }) => {
     const servers = view.serversOf(Datacenter)
@@ -47,7 +55,9 @@ export function unsupportedMembers(view: MembersView): readonly RotationWait[] {
   })
 }
 
-/** Returns why a member's report does not show that all of its servers pass the check, or undefined if it does. */
+/**
+ * Returns undefined if all of a member's servers have reported and pass `check`. Otherwise returns the first problem.
+ */
 export function reasonToWait(view: MembersView, member: FederationMember, check: ServerCheck): string | undefined {
   const servers = view.serversOf(member.Datacenter)
   const report = view.reportOf(member.Datacenter)
@@ -55,7 +65,7 @@ export function reasonToWait(view: MembersView, member: FederationMember, check:
   if (unsupported !== undefined) return unsupported
   if (!report?.Servers?.length) return 'it has not reported yet'
   const reported = new Set(report.Servers.map(({ Name }) => Name))
-  // A report says nothing about a server that joined after it was made.
+  // Also wait for live servers that joined after the report was sent.
   const joined = servers.find(({ node, status }) => status === 'alive' && !reported.has(node))
   const missing = report.Unreported?.[0] ?? joined?.node
   if (missing !== undefined) return `server "${missing}" has not reported`

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, foldCase } from '#base'
 
-/** How long the open connections of a datacenter that leaves stay open, so that it receives the primary's response. */
+/** Delay before closing a leaving datacenter's connections, so that it receives the response to its leave request. */
 export const LEAVE_GRACE_MS = 4_000
 
 export class DatacenterGate {
@@ -16,7 +16,7 @@ export class DatacenterGate {
     this.#clock = clock
   }
 
-  /** False after a start, until the server has read the former members from its store. */
+  /** Whether the list of blocked datacenters has been loaded from the store. False right after startup. */
   get isInformed(): boolean {
     return this.#refused !== undefined
   }

@@ -51,7 +51,10 @@ export class LocalServers {
     })
   }
 
-  /** @throws RPC_REMOTE with the server's message, LOCAL_SERVER_ADDRESS, DIAL_…, RPC_… */
+  /**
+   * Sends an RPC to one local server.
+   * @throws RPC_REMOTE with the server's message, LOCAL_SERVER_ADDRESS, DIAL_…, RPC_…
+   */
   call({ address, node, ...rest }: LocalCall): Promise<Buffer> {
     return this.#pool.call({ target: { datacenter: this.#options.datacenter, node, address }, ...rest })
   }
@@ -66,7 +69,8 @@ export class LocalServers {
     const identity = this.#dependencies.identity()
     const servername = `server.${this.#options.datacenter}.${this.#options.domain}`
     const verifyName = this.#options.verifyName() ? servername : undefined
-    // TLS starts after a protocol byte, because with native TLS the other server presents its WAN identity.
+    // Send Consul's TLS protocol byte before the handshake. Without that byte, the other server would present its WAN
+    // certificate instead of its local one.
     const socket =
       identity && identity.caPem.trim() !== ''
         ? await dialTls({ ...at, servername, verifyName, tlsByte: true, identity, signal })

@@ -1,8 +1,9 @@
 /**
- * Decides whether a certificate that TLS has verified may speak for the datacenters that it names. Pure.
+ * Checks, after TLS verification, that the trust record authorizes a peer's certificate for the datacenters in its
+ * SANs. Pure.
  *
- * The check is repeated for open connections whenever the trust record changes. Former members are refused by name
- * elsewhere.
+ * The check is repeated for open connections whenever the trust record changes. Datacenters that have left or were
+ * evicted are blocked separately, by `DatacenterGate`.
  */
 import type { X509Certificate } from 'node:crypto'
 import { activeMember } from '#ca'
@@ -10,14 +11,14 @@ import { type FederationTrust, summarizeCertificate } from '#codec'
 import { memberIdIn } from './server-certificates.ts'
 
 export interface PeerFacts {
-  /** The datacenters that the certificate names, and the one that was dialed. */
+  /** The datacenters in the certificate's DNS SANs, plus the dialed datacenter for an outbound connection. */
   readonly datacenters: readonly string[]
-  /** Set in a certificate that the primary has issued. */
+  /** The member ID from the certificate's URI SAN. Only certificates issued by the primary have one. */
   readonly memberId: string | undefined
   readonly notAfterMs: number
 }
 
-/** Returns the datacenter whose servers a DNS SAN names, as in `server.dc1.consul` or `*.server.dc1.consul`. */
+/** Extracts the datacenter from a server's DNS SAN, such as `server.dc1.consul` or `*.server.dc1.consul`. */
 export function datacenterInName(name: string, domain: string): string | undefined {
   const end = `.${domain.toLowerCase()}`
   const lower = name.toLowerCase()
@@ -32,7 +33,9 @@ export function peerFactsOf(leaf: X509Certificate, domain: string, dialed?: stri
 }
 
 /**
- * @param caSource - the `Source` of the server CA that the certificate chains to; undefined if there is none
+ * Checks a peer's certificate against the trust record.
+ * @param caSource - the `Source` of the server CA that the
+ * certificate chains to; undefined if there is none
  * @returns the reason to refuse the peer, or undefined
  */
 export function peerRefusal(
@@ -43,7 +46,7 @@ export function peerRefusal(
 ): string | undefined {
   if (caSource === undefined) return 'the CA of its certificate is no longer trusted'
   if (memberId !== undefined && notAfterMs <= wallMs) return 'its certificate has expired'
-  // Certificates from the `tls` CA may name several datacenters, as they could before there were invitations.
+  // For backward compatibility, only certificates from the CA in the `tls` settings may cover several datacenters.
   if (datacenters.length > 1 && (memberId !== undefined || caSource !== 'tls')) {
     return 'its certificate names more than one datacenter'
   }

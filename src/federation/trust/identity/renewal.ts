@@ -1,9 +1,11 @@
 /**
- * Renews the certificate of a member's servers, and its member credential if a rotation asks for that. A routine
- * renewal keeps the credential, because restoring an earlier snapshot on either side would otherwise lock the member out.
+ * Renews the WAN certificate of a member datacenter's servers. The member credential (the secret with which the
+ * datacenter authenticates to the primary) is replaced only during a rotation. If routine renewals replaced it,
+ * restoring an older snapshot on either side would lock the member out.
  *
- * The member's leader stores the new key and credential before it sends their public parts, so it can repeat the request
- * after a crash. The primary accepts both credentials until the member's servers report the new one (settlement.ts).
+ * The member's leader stores the new key and credential before it sends the CSR and the credential's hash, so it can
+ * repeat the request after a crash. The primary accepts both credentials until the member's servers report the new one
+ * (settlement.ts).
  */
 import { createPublicKey } from 'node:crypto'
 import { credentialHash } from '#base'
@@ -36,11 +38,11 @@ import {
 } from './stored-identity.ts'
 
 export const PENDING_RENEWAL = 'pending-renewal'
-/** In the primary, followed by a datacenter: the `RenewalID` of that member's latest request. */
+/** Key prefix in the primary's `trustSecrets` table: `renewal/<datacenter>` stores the member's latest `RenewalID`. */
 export const RENEWAL_PREFIX = 'renewal/'
-/** Certificates get shorter as their CA nears its end, and must not be renewed in a loop. */
+/** Prevents a tight renewal loop: certificate lifetimes shrink as the issuing CA nears expiry. */
 const MIN_RENEWAL_INTERVAL_MS = 60_000
-/** A renewal can change the record, which every datacenter replicates, so a member must not renew at will. */
+/** Rate limit per member, because a renewal can modify the trust record, which every datacenter replicates. */
 const MAX_RENEWALS_PER_HOUR = 30
 const HOUR_MS = 3_600_000
 const NO_SIGNER = 'the primary has no active CA of its own yet'
@@ -55,7 +57,7 @@ interface PendingRenewal {
 
 export const isCredentialHash = (text: string): boolean => /^[0-9a-f]{64}$/.test(text)
 
-/** Returns the time at which a third of a certificate's life has passed. */
+/** Returns when to renew a certificate: after a third of its lifetime. */
 export function renewalTimeMs({ certPem, receivedAtMs }: IssuedIdentity): number {
   const lifetimeMs = firstCertificate(certPem).validToDate.getTime() - receivedAtMs
   return receivedAtMs + Math.max(MIN_RENEWAL_INTERVAL_MS, lifetimeMs / 3)
@@ -72,7 +74,8 @@ export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number
   if (tx.trustSecrets.get(PENDING_RENEWAL) !== undefined || wallMs >= renewalTimeMs(issued)) return true
   const cas = trust?.ServerCAs ?? []
   const leaf = firstCertificate(issued.certPem)
-  // A certificate from a later CA only shows that the replica lags.
+  // Renew if a CA older than the active CA signed the certificate. A newer CA only means that the local trust record is
+  // lagging.
   if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, firstCertificate(CertPEM)))) return true
   const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL) ?? '')
   return member.RenewalWanted !== member.Renewed && member.CredentialHashes?.[0] === ownHash
@@ -86,7 +89,7 @@ export function nextCredential(tx: TrustReader, datacenter: string, fresh: strin
   return member?.RenewalWanted === member?.Renewed ? current : fresh
 }
 
-/** The operation with which a secondary gets its next certificate. */
+/** Creates the Federation.RenewCertificate RPC, which a secondary calls to renew its server certificate. */
 export function renewOperation({ domain, acls }: JoinContext) {
   let recent = { sinceMs: Number.NEGATIVE_INFINITY, counts: new Map<string, number>() }
   const countsAt = (nowMs: number) => {
@@ -104,7 +107,7 @@ export function renewOperation({ domain, acls }: JoinContext) {
       const count = (by: number) => counts.set(ID, (counts.get(ID) ?? 0) + by)
       if ((counts.get(ID) ?? 0) >= MAX_RENEWALS_PER_HOUR) throw refused('it has renewed too often within an hour')
       const publicKey = requestedKey(args.CSR, Datacenter)
-      // A request counts from its start, so that parallel requests cannot pass the limit, and not at all if it fails.
+      // Count the request before the write, so that concurrent requests cannot exceed the limit. Undo this on failure.
       count(1)
       const written = state.write((tx) => {
         const trust = tx.federationTrust()
@@ -132,7 +135,8 @@ export function renewOperation({ domain, acls }: JoinContext) {
 }
 
 function credentialRefusal({ CredentialHashes }: FederationMember, args: RenewRequest): string | undefined {
-  // During a conversion the replication token still authenticates, but must not be exchanged for a credential.
+  // A member that is converting from the federation secret to an invitation can still authenticate with its replication
+  // token. That token must not be enough to obtain a new credential.
   if (!CredentialHashes?.includes(credentialHash(args.Token))) return 'it did not present its member credential'
   return isCredentialHash(args.CredentialHash) ? undefined : 'it sent no hash of a new credential'
 }
@@ -141,10 +145,10 @@ function secretMemberRefusal(trust: FederationTrust, isExclusive: boolean, acls:
   if (!isExclusive) return 'it joined with the federation secret, and uses the certificate of its `tls` settings'
   const hasOldCa = (trust.ServerCAs?.length ?? 0) > 1
   if (acls || !hasOldCa || !runningRotation(trust)?.Compromised) return undefined
-  return 'without ACLs, a certificate from the stolen CA is its only proof of identity'
+  return 'without ACLs, it can authenticate only with a certificate from the stolen CA, which an attacker could forge'
 }
 
-/** Returns the leader's reconciler, which renews whenever that is due. */
+/** Returns the leader task that renews this datacenter's server certificate and credential when they are due. */
 export function renewalReconciler(context: JoinContext, operation: ReturnType<typeof renewOperation>) {
   const { core, domain } = context
   const { state, clock, random, log } = core.dependencies
@@ -165,7 +169,7 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
   }
 
   const store = (tx: WriteTx, { keyPem, credential }: PendingRenewal, certPem: string) => {
-    // A join in the meantime has replaced everything that this renewal was based on.
+    // Discard the result if the datacenter has rejoined in the meantime, which replaced its key and credential.
     if (jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)?.keyPem !== keyPem) return
     putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: clock.wallMs() })
     if (credential !== '') tx.putTrustSecret(MEMBER_CREDENTIAL, credential)
@@ -212,7 +216,10 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
   }
 }
 
-/** A short outage of the primary is no reason to worry about the certificate, so a problem begins after a day. */
+/**
+ * Returns an error to report if renewal is a day overdue or the certificate has expired. The delay avoids alarms during
+ * short outages of the primary.
+ */
 function overdueProblem(context: JoinContext): Error | undefined {
   const issued = read(context, issuedIdentity)
   if (!issued) return undefined

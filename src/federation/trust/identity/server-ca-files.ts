@@ -1,5 +1,5 @@
 /**
- * Reads the operator's CA of `federation.server_ca`, and proves that it works before any server depends on it.
+ * Loads the operator-supplied server CA (`federation.server_ca`), and validates it before any server depends on it.
  */
 import { createPublicKey } from 'node:crypto'
 import { once } from 'node:events'
@@ -47,7 +47,7 @@ export class ServerCaFiles {
   async read(): Promise<SigningCa> {
     const { certFile, keyFile, clock } = this.#options
     try {
-      // Only certificates go into the record, even if the file also contains the key.
+      // Extract only the certificates: the file may also contain the key, which must stay out of the trust record.
       const certPem = splitPem(await readSmallFile(certFile, MAX_FILE_BYTES)).join('')
       const keyPem = await readSmallFile(keyFile, MAX_FILE_BYTES)
       const { notAfterMs } = signerFromPem(certPem, keyPem, certFile)
@@ -62,7 +62,10 @@ export class ServerCaFiles {
     }
   }
 
-  /** Name constraints, key usage and validity can each make TLS reject what a CA signs, so TLS itself is asked. */
+  /**
+   * Tests the CA with an in-memory TLS handshake, which catches unsuitable name constraints, key usage and validity
+   * dates.
+   */
   async #tryHandshake(ca: SigningCa): Promise<void> {
     const { datacenter, domain, clock, random } = this.#options
     const keyPem = newServerKey()

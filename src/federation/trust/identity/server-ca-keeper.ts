@@ -1,8 +1,9 @@
 /**
- * Keeps the list of server CAs in step with its sources. Runs on the leader of the primary.
+ * Reconciles the trust record's list of server CAs, which verify connections between datacenters. Runs on the leader of
+ * the primary.
  *
- * It stages the CA of `federation.server_ca` when the files change, and generates a CA when a promoted primary lacks
- * the key or a generated CA nears its end. It then activates that CA and withdraws the old ones, as a rotation does.
+ * A new CA is staged when the `federation.server_ca` files change, when a promoted primary lacks the current CA's key,
+ * or when a generated CA nears expiry. As in a rotation, the new CA is then activated and the old CAs are removed.
  */
 import { activeMembers } from '#ca'
 import type { FederationTrust, RotationWait, ServerCA } from '#codec'
@@ -27,13 +28,17 @@ import { activeServerCa, CA_KEY_PREFIX, issuedIdentity, serverSigner } from './s
 
 /** A generated CA gets a successor this long before it expires. */
 const SUCCESSOR_LEAD_MS = 180 * DAY_MS
-/** Once the active CA cannot sign for long, a member that is away delays its successor only until this is left. */
+/**
+ * If the primary lacks the active CA's key, it cannot renew certificates. It then stops waiting for unreachable members
+ * and activates the staged CA once a member's certificate has less than this time left.
+ */
 const LAST_RESORT_MS = 7 * DAY_MS
 const TASK = 'reading federation.server_ca'
 
 /**
- * Returns the members that do not trust a CA yet. That includes a lost primary: once the others present certificates
- * from a CA that it does not know, it cannot connect to learn that it was replaced.
+ * Returns the members that do not trust a CA yet. By default this includes a former primary that was replaced while
+ * unreachable (`Lost`). If the other members switched to a CA that it does not trust, it could never connect to them
+ * and learn of its replacement.
  */
 export function waitingToTrust({ core }: JoinContext, id: string, includeLost = true): readonly RotationWait[] {
   return core.waitingFor(
@@ -42,7 +47,7 @@ export function waitingToTrust({ core }: JoinContext, id: string, includeLost = 
   )
 }
 
-/** Returns the members that do not present a certificate that the primary has issued from a CA yet. */
+/** Returns the members whose servers do not yet present a primary-issued certificate from the CA with this ID. */
 export function waitingToPresent({ core }: JoinContext, id: string, options?: WaitOptions): readonly RotationWait[] {
   return core.waitingFor(
     ({ ServerCAID, CertificateMemberID }) =>
@@ -51,7 +56,10 @@ export function waitingToPresent({ core }: JoinContext, id: string, options?: Wa
   )
 }
 
-/** Returns why a staged CA is not active yet. A rotation reports that itself. */
+/**
+ * Returns a status problem for each member that blocks the activation of a staged CA. Empty during a rotation, which
+ * reports its own blockers.
+ */
 export function pendingCaProblems(context: JoinContext): readonly FederationProblem[] {
   const trust = context.core.record()
   const staged = context.core.isPrimary && !runningRotation(trust) ? stagedServerCa(trust) : undefined
@@ -68,14 +76,16 @@ export class ServerCaKeeper {
     this.#context = context
   }
 
-  /** Takes the steps that are possible now. Runs never overlap, because each decides on what it read earlier. */
+  /**
+   * Stages, activates and removes CAs as needed. Runs are serialized, because each acts on state that it read earlier.
+   */
   reconcile(): Promise<void> {
     const run = this.#last.then(() => this.#reconcile())
     this.#last = run.catch(() => undefined)
     return run
   }
 
-  /** Clears the problem of a former primary, which no longer reads its files. */
+  /** Clears any reported problem with the `federation.server_ca` files, which a former primary no longer reads. */
   forgetFiles(): Promise<void> {
     return recordProblem(this.#context, TASK, undefined)
   }
@@ -86,7 +96,8 @@ export class ServerCaKeeper {
     const files = await this.#readFiles()
     if (files) await this.#stage(files)
     if (unfinishedTargets(runningRotation(core.record())).includes('server-ca')) {
-      // The rotation takes the steps. Its earlier targets can wait for long, though, and members must renew meanwhile.
+      // Leave the CA list to the pending rotation, unless the primary cannot sign at all. The rotation may spend a long
+      // time on its other targets, and members must be able to renew their certificates meanwhile.
       if (read(this.#context, serverSigner)) return
     }
     if (!this.#context.caFiles && this.#needsSuccessor()) await this.#stage(generateServerCa(core.dependencies))
@@ -99,7 +110,7 @@ export class ServerCaKeeper {
     return this.#context.local()?.caPem ?? ''
   }
 
-  /** Writes only if the list is still the one that the caller has looked at. */
+  /** Runs `work` in a transaction, unless the primary or the CA list has changed since this call began. */
   async #write(work: (tx: WriteTx) => void): Promise<void> {
     const { core } = this.#context
     const listOf = (trust: FederationTrust | undefined) => JSON.stringify([trust?.Primary, trust?.ServerCAs])
@@ -131,7 +142,7 @@ export class ServerCaKeeper {
     if (same && firstCertificate(same.CertPEM).subject !== offered.subject) {
       return 'it has the key of a trusted CA but another subject, so existing certificates would stop verifying'
     }
-    // A new leader can have files that were not updated, and must not bring back a CA that was replaced.
+    // Reject an older CA, so that a new leader with outdated files cannot restore a CA that was replaced.
     const newest = listed.findLast(({ Source }) => Source === 'files')
     const isOlder = newest && offered.validFromDate < firstCertificate(newest.CertPEM).validFromDate
     return isOlder ? 'it is older than the CA that was read from these files before' : undefined
@@ -145,7 +156,7 @@ export class ServerCaKeeper {
     })
     if (isCurrent) return
     await this.#write((tx) => stageServerCa(tx, ca, this.#tlsCaPem))
-    this.#context.core.dependencies.log.info('distributing a CA of the servers', { id: ca.id, source: ca.source })
+    this.#context.core.dependencies.log.info('distributing a new server CA', { id: ca.id, source: ca.source })
   }
 
   #needsSuccessor(): boolean {
@@ -158,7 +169,10 @@ export class ServerCaKeeper {
     })
   }
 
-  /** The `tls` CA can still be replaced by hand, for as long as the primary presents a certificate from it. */
+  /**
+   * Copies changes of the CA in the primary's `tls` settings to the trust record. Operators can replace that CA
+   * manually as long as the primary's WAN certificate comes from it.
+   */
   async #followTlsCas(): Promise<void> {
     const listed = this.#context.core.record()?.ServerCAs ?? []
     if (listed.length === 0 || listed.some(({ Exclusive }) => Exclusive) || read(this.#context, issuedIdentity)) return
@@ -176,7 +190,7 @@ export class ServerCaKeeper {
     if (!next || (!staged && (next.Exclusive || next.Source !== 'files'))) return
     if (read(this.#context, (tx) => tx.trustSecrets.get(CA_KEY_PREFIX + next.ID)) === undefined) return
     const waits = waitingToTrust(this.#context, next.ID)
-    // With the operator's own CA, all members switch to it, as soon as all of them can.
+    // An operator-supplied CA becomes exclusive (mandatory for all members) as soon as all members trust it.
     const exclusive = next.Source === 'files' && waits.length === 0
     if (staged ? !this.#mayActivate(staged, waits) : !exclusive) return
     await this.#write((tx) => activateServerCa(tx, next.ID, exclusive))
@@ -185,7 +199,8 @@ export class ServerCaKeeper {
   #mayActivate(staged: ServerCA, waits: readonly RotationWait[]): boolean {
     const { core } = this.#context
     const signer = read(this.#context, serverSigner)
-    // Without an earlier signer, nobody presents a certificate that a member that is away could not verify.
+    // The first CA can be activated immediately: no member has a primary-issued certificate to replace yet, so
+    // unreachable members can still verify their peers.
     if (!read(this.#context, activeServerCa)) return true
     const unsupported = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
     const isCovered = isUnderTlsCa(staged.CertPEM, this.#tlsCaPem)
@@ -200,7 +215,8 @@ export class ServerCaKeeper {
           .map(({ CertificateNotAfter }) => Date.parse(CertificateNotAfter))
     const marginMs = signer ? DAY_MS : LAST_RESORT_MS
     const nowMs = core.dependencies.clock.wallMs()
-    // A member's report is not trusted alone: a false expiry would cut off the members that are away.
+    // If the expiry times come from members' reports, also require a minimum age of the staged CA. Otherwise one false
+    // report could force the activation and lock out the unreachable members.
     const isOverdue = signer || nowMs - firstCertificate(staged.CertPEM).validFromDate.getTime() > LAST_RESORT_MS
     return Boolean(isOverdue) && expiries.some((notAfterMs) => notAfterMs - nowMs < marginMs)
   }
@@ -220,10 +236,11 @@ export class ServerCaKeeper {
         old.has(ServerCAID) || !TrustedServerCAs?.includes(active.ID) ? 'uses an old CA' : undefined,
       { includeLost: true },
     )
-    // A member that does not report has a certificate from its `tls` CA, which stays unless the active CA is exclusive.
+    // Members that cannot send reports use a certificate from the `tls` CA. That CA is removed only if the active CA is
+    // exclusive, so only then do those members block the removal.
     const unsupported = new Set(active.Exclusive ? [] : core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
     if (waits.some(({ Datacenter }) => !unsupported.has(Datacenter))) return
     await this.#write((tx) => updateServerCas(tx, (cas) => cas.filter(({ ID }) => !old.has(ID))))
-    core.dependencies.log.info('withdrew CAs of the servers', { ids: [...old].join() })
+    core.dependencies.log.info('removed old server CAs', { ids: [...old].join() })
   }
 }

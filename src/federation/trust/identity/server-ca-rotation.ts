@@ -2,7 +2,8 @@
  * The rotation of the CA that servers use between datacenters (`hanse federation rotate server-ca`).
  *
  * Afterwards every member, including the primary, presents a certificate that the primary has issued from the new CA.
- * The operator's own CA is replaced through its files, so the rotation then only finishes that change.
+ * If the operator supplies the CA (`federation.server_ca`), no CA is generated: the rotation only completes the switch
+ * to the CA in those files.
  */
 import { activeMembers } from '#ca'
 import type { RotationWait } from '#codec'
@@ -76,7 +77,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
 
   return {
     outlook: ({ compromised }) => outlookOf(context, compromised),
-    // The attacker may also have created an invitation.
+    // After a compromise, delete all invitations, because the attacker may have created some.
     begin: (tx, { compromised }) => compromised && deleteInvitations(tx, () => true),
     distribute,
     activate,

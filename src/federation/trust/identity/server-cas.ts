@@ -1,8 +1,8 @@
 /**
  * Edits of the list of server CAs in the trust record.
  *
- * A CA enters at the end of the list, becomes active once every member trusts it, and leaves once no member presents a
- * certificate from it. So the CAs before the active one are on their way out, and those after it are on their way in.
+ * A new CA is appended to the list, activated once every member trusts it, and removed once no member presents a
+ * certificate from it. So CAs before the active entry are being retired, and CAs after it are staged.
  */
 import type { X509Certificate } from 'node:crypto'
 import type { Clock, Random } from '#base'
@@ -12,7 +12,7 @@ import { joinError } from '../join/errors.ts'
 import { anchorOf, caIdOf, certificatesIn, firstCertificate } from './server-certificates.ts'
 import { CA_KEY_PREFIX } from './stored-identity.ts'
 
-/** Limits the record, and the work of each TLS handshake. */
+/** Maximum number of CAs taken from the `tls` settings. Bounds the trust record's size and the cost of a handshake. */
 const MAX_TLS_CAS = 32
 
 /** A CA that the primary can issue certificates from. */
@@ -38,7 +38,10 @@ export function tlsServerCas(caPem: string): readonly ServerCA[] {
   return [...latest].map(([ID, certificate]) => ServerCA.of({ ID, CertPEM: certificate.toString(), Source: 'tls' }))
 }
 
-/** Whether a server that trusts only its `tls` CA, such as a Consul server, accepts the certificates of a CA. */
+/**
+ * Whether a server that trusts only its `tls` CA, such as a Consul server, accepts certificates issued by the CA in
+ * `certPem`.
+ */
 export function isUnderTlsCa(certPem: string, tlsCaPem: string): boolean {
   const chain = certificatesIn(certPem)
   const anchors = certificatesIn(tlsCaPem).map((certificate) => ({ certificate }))
@@ -52,7 +55,7 @@ export function stagedServerCa(trust: FederationTrust | undefined): ServerCA | u
   return last && !last.Active && last.Source !== 'tls' ? last : undefined
 }
 
-/** Replaces the list, and deletes the keys of the CAs that have left it. */
+/** Updates the list of server CAs, and deletes the private keys of the removed CAs. */
 export function updateServerCas(tx: WriteTx, change: (cas: readonly ServerCA[]) => readonly ServerCA[]): void {
   const ServerCAs = change(tx.federationTrust()?.ServerCAs ?? [])
   tx.updateFederationTrust((trust) => ({ ...trust, ServerCAs }))
@@ -62,7 +65,8 @@ export function updateServerCas(tx: WriteTx, change: (cas: readonly ServerCA[]) 
 }
 
 /**
- * Makes every member trust a CA. A staged CA that never became active is dropped, and a listed CA is updated.
+ * Adds a CA to the trust record, so that all members start to trust it. Replaces any staged CA that never became
+ * active. If the CA is already listed, updates its entry.
  *
  * @param tlsCaPem - the CAs that the members trust while the list is empty
  */
@@ -81,7 +85,10 @@ export function stageServerCa(tx: WriteTx, ca: SigningCa, tlsCaPem: string): voi
   tx.putTrustSecret(CA_KEY_PREFIX + ca.id, ca.keyPem)
 }
 
-/** Makes a listed CA the one that issues certificates. Once a CA is exclusive, so are its successors. */
+/**
+ * Makes a listed CA the issuer of server certificates. `exclusive` means that all members must get their certificates
+ * from this CA; later CAs inherit that flag.
+ */
 export function activateServerCa(tx: WriteTx, id: string, exclusive: boolean): void {
   updateServerCas(tx, (cas) => {
     if (!cas.some(({ ID }) => ID === id)) return cas

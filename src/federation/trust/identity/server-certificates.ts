@@ -18,7 +18,7 @@ import {
 import { joinError } from '../join/errors.ts'
 
 export const DAY_MS = 86_400_000
-/** A certificate is renewed after a third of this time, so a member outlasts 20 days without the primary. */
+/** A certificate is renewed after a third of this time, so a member tolerates a 20-day outage of the primary. */
 const CERTIFICATE_LIFETIME_MS = 30 * DAY_MS
 /** Tolerates clock skew between datacenters. */
 const BACKDATE_MS = 10 * 60_000
@@ -29,7 +29,7 @@ const MEMBER_URI = 'hanse://member/'
  */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
-/** Returns the ID of a CA, which survives a renewal of the CA's certificate. */
+/** Returns a CA's ID: the SHA-256 hash of its public key, so that renewing its certificate does not change the ID. */
 export function caIdOf(certificate: X509Certificate): string {
   return hash('sha256', certificate.publicKey.export({ type: 'spki', format: 'der' }), 'hex')
 }
@@ -47,7 +47,10 @@ export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate
   }
 }
 
-/** Returns the nearest of `anchors` that a chain leads to. @param chain - the leaf first */
+/**
+ * Walks up a certificate chain, and returns the first trust anchor that signed one of its certificates.
+ * @param chain - the leaf first
+ */
 export function anchorOf<A extends { readonly certificate: X509Certificate }>(
   chain: readonly X509Certificate[],
   anchors: readonly A[],
@@ -65,7 +68,7 @@ export function certificatesIn(pem: string): readonly X509Certificate[] {
   return splitPem(pem).length === 0 ? [] : certificatesFromPem(pem, 'certificate')
 }
 
-/** Returns the CAs in the form that TLS takes. The rest of a CA's chain is not trusted. */
+/** Returns the CAs as a PEM bundle of TLS trust anchors. Only each CA itself is trusted, not its parent CAs. */
 export function trustAnchorsPem(cas: readonly Pick<ServerCA, 'CertPEM' | 'Source'>[]): string {
   const pemOf = ({ CertPEM, Source }: (typeof cas)[number]) => {
     if (Source === 'tls') return CertPEM

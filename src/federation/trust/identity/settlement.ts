@@ -1,8 +1,9 @@
 /**
- * Withdraws what a member no longer uses, once all of its servers report that. Runs on the leader of the primary.
+ * Revokes a member's old credentials once all of its servers report that they use the new ones. Runs on the leader of
+ * the primary.
  *
- * After a renewal, that is the old credential. After a conversion, it is the certificate of the member's `tls`
- * settings, and its replication token.
+ * After a renewal, the old member credential is revoked. After a conversion from the federation secret to an
+ * invitation, the member's replication token and the certificate from its `tls` settings are no longer accepted.
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import { activeMember, activeMembers, withMember } from '#ca'
@@ -48,13 +49,16 @@ async function settle({ core }: JoinContext, { Datacenter, CredentialHashes }: F
   })
 }
 
-/** Returns the accessor IDs of converted members' replication tokens that nobody else is known or likely to use. */
+/**
+ * Returns the accessor IDs of the replication tokens that are safe to revoke: their members have switched to a member
+ * credential, and no other member is likely to use them.
+ */
 function unusedTokens({ core }: JoinContext, tx: ReadTx): readonly string[] {
   const members = activeMembers(tx.federationTrust())
   const accessorsOf = (list: readonly FederationMember[]) => list.flatMap((each) => each.ReplicationAccessors ?? [])
   const converted = accessorsOf(members.filter(({ JoinedBy }) => JoinedBy === 'invitation'))
   const others = members.filter((each) => each.JoinedBy !== 'invitation' && each.Datacenter !== core.datacenter)
-  // A member that has never presented its token, such as a Consul datacenter, may be using any of them.
+  // Revoke nothing while a member's token is unknown, as with a Consul datacenter: it may use any of these tokens.
   if (others.some(({ ReplicationAccessors }) => !ReplicationAccessors?.length)) return []
   const shared = new Set(accessorsOf(others))
   return converted.filter((accessor) => {

@@ -1,5 +1,6 @@
 /**
- * The trust secrets that hold a datacenter's issued certificate, and the primary's CA keys.
+ * Reads and writes a datacenter's primary-issued WAN certificate, and the primary's server CA keys, in the
+ * `trustSecrets` table.
  */
 import type { PemPair, ServerCA } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -12,7 +13,9 @@ export const CA_KEY_PREFIX = 'server-ca/'
 
 /** The certificate and key that the servers of this datacenter present to other datacenters. */
 export interface IssuedIdentity extends PemPair {
-  /** By this datacenter's clock, so that clock skew cannot make a new certificate look old. */
+  /**
+   * When the certificate was received. Uses the local clock, so that clock skew cannot make a new certificate look old.
+   */
   readonly receivedAtMs: number
 }
 
@@ -41,7 +44,7 @@ export function serverSigner(tx: TrustReader): (PemPair & { readonly ca: ServerC
   return ca && keyPem !== undefined ? { ca, certPem: ca.CertPEM, keyPem } : undefined
 }
 
-/** Returns the issued certificate and the active CA, whose expiry is monitored. */
+/** Returns this datacenter's WAN certificate and the active server CA, for expiry monitoring. */
 export function serverCertificatesOf(tx: TrustReader): { readonly wan?: string; readonly serverCa?: string } {
   const [issued, ca] = [issuedIdentity(tx), activeServerCa(tx)]
   return { ...(issued && { wan: issued.certPem }), ...(ca && { serverCa: ca.CertPEM }) }

@@ -2,7 +2,8 @@
  * A server's WAN identity: the certificate that it presents to other datacenters, and the CAs that it trusts for them.
  *
  * Both come from the store, or from the `tls` settings while the store has none. Gossip starts before the store is
- * open, so there is no identity until then. Otherwise a restarted server would briefly trust a withdrawn CA.
+ * open, so there is no identity until then. Falling back to the `tls` settings during that time could make a restarted
+ * server trust a removed CA.
  */
 import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
@@ -15,7 +16,10 @@ import { datacenterInName, type PeerFacts, peerFactsOf, peerRefusal } from './pe
 import { anchorOf, caIdOf, certificatesIn, memberIdIn, trustAnchorsPem } from './server-certificates.ts'
 import { type IssuedIdentity, issuedIdentity, WAN_KEYS } from './stored-identity.ts'
 
-/** Time for the calls on retired connections to finish, before a report lets the primary withdraw their CA. */
+/**
+ * How long to drain connections that use the old certificate before reporting the new one. The report allows the
+ * primary to remove the old CA, which closes those connections.
+ */
 const DRAIN_MS = 2_000
 /** How often open connections are checked for expired certificates. */
 const EXPIRY_CHECK_MS = 60_000
@@ -26,7 +30,7 @@ export interface WanIdentityOptions {
   readonly domain: string
   /** Whether `federation.invitation_file` is set. */
   readonly expectsInvitation: boolean
-  /** Returns the identity of the `tls` settings. */
+  /** Returns the certificate, key and CA from the agent's `tls` settings. */
   readonly local: () => TlsIdentity | undefined
   readonly clock: Clock
   readonly log: Logger
@@ -51,7 +55,7 @@ interface Connection {
   readonly ownCertPem: string
   readonly chain: readonly X509Certificate[]
   readonly peer: PeerFacts
-  /** The result of anchorOf() for a set of anchors. */
+  /** The cached result of chain verification, and the trust anchors that it was computed for. */
   verified?: { readonly anchors: readonly Anchor[]; readonly source: string | undefined }
 }
 
@@ -73,7 +77,7 @@ export class WanIdentity {
     this.#options = options
   }
 
-  /** Takes the identity from the store, until the returned function is called. */
+  /** Watches the store and updates the WAN identity, until the returned function is called. */
   follow(state: State, onReportChanged: () => void): () => void {
     this.#onReportChanged = onReportChanged
     const { datacenter, clock } = this.#options
@@ -98,7 +102,10 @@ export class WanIdentity {
     }
   }
 
-  /** Returns the same object for as long as nothing changes. Undefined while this server must not use the WAN. */
+  /**
+   * Returns the current WAN identity, or undefined while this server must not use the WAN. The same object is returned
+   * until the identity changes.
+   */
   current(): TlsIdentity | undefined {
     const local = this.#options.local()
     const stored = this.#stored
@@ -115,14 +122,14 @@ export class WanIdentity {
     return next
   }
 
-  /** Signals that this server's WAN pool has the gossip keys of the store. */
+  /** Called once the stored gossip keys are installed in this server's WAN keyring. */
   gossipKeysAdopted(): void {
     this.#hasAdoptedKeys = true
     this.#built = undefined
     this.current()
   }
 
-  /** Whether the local CA may vouch for a DNS SAN. */
+  /** Whether a certificate from the local CA may have this DNS SAN. False for server names of other datacenters. */
   isLocalName(name: string): boolean {
     const { datacenter, domain } = this.#options
     return (datacenterInName(name, domain) ?? datacenter) === datacenter
@@ -148,7 +155,7 @@ export class WanIdentity {
     return undefined
   }
 
-  /** This server's fields of the member report. */
+  /** Returns the certificate and CA fields of this server's trust report to the primary. */
   report(): Partial<ServerTrustReport> {
     this.current()
     return { ...this.#presented, TrustedServerCAs: this.#anchors.map(({ id }) => id) }
@@ -156,9 +163,9 @@ export class WanIdentity {
 
   #build(local: TlsIdentity, { trust, issued, isFederated, hasGossipKeys }: Stored): TlsIdentity | undefined {
     const cas = trust?.ServerCAs ?? []
-    // Until an invited datacenter has joined, its `tls` CA is its own, and no other datacenter has any part in it.
+    // Stay off the WAN until the invitation is redeemed: no other datacenter shares the CA in the `tls` settings.
     if (this.#options.expectsInvitation && !issued && !isFederated && !trust) return undefined
-    // Gossip with this datacenter's own key would be reported as a misconfiguration everywhere.
+    // Wait for the federation's gossip keys. With the local key, every other datacenter would report a key mismatch.
     if (!this.#identity && hasGossipKeys && !this.#hasAdoptedKeys) return undefined
     if (cas.length === 0) return local
     const { certPem, keyPem } = issued ?? local
@@ -187,7 +194,7 @@ export class WanIdentity {
     }
   }
 
-  /** Moves calls off the connections that carry an earlier certificate, and then reports the current one. */
+  /** Drains the connections that use a previous certificate, and then reports the current certificate. */
   #drain(hadCertificate: boolean): void {
     for (const [socket, { ownCertPem }] of this.#connections) {
       if (ownCertPem !== this.#identity?.certPem) retireConnection(socket)

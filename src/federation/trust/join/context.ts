@@ -1,5 +1,5 @@
 /**
- * What the components for invitations and server certificates share, and the problems that they report.
+ * Shared context and problem reporting for the code that handles invitations and server certificates.
  */
 import { HanseError, messageOf } from '#base'
 import type { TlsIdentity } from '#net'
@@ -18,9 +18,9 @@ export interface JoinContext {
   readonly enabled: boolean
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
-  /** Returns the identity of the `tls` settings. */
+  /** Returns the certificate, key and CA from the agent's `tls` settings. */
   readonly local: () => TlsIdentity | undefined
-  /** Set if `federation.server_ca` is. */
+  /** The operator-supplied server CA; undefined unless `federation.server_ca` is configured. */
   readonly caFiles: ServerCaFiles | undefined
 }
 
@@ -34,8 +34,8 @@ export function problemOf(error: unknown): FederationProblem {
 }
 
 /**
- * Records why a leader task fails, or that it works again if `error` is undefined. The problem is stored, so that every
- * server shows it in the federation status. It is logged when it changes.
+ * Records a leader task's error as a problem, or clears the problem if `error` is undefined. The problem is stored, so
+ * that every server shows it in the federation status. It is logged when it changes.
  */
 export async function recordProblem(context: JoinContext, task: string, error: unknown): Promise<void> {
   const { state, log } = context.core.dependencies

@@ -35,8 +35,9 @@ export const joinError = errorTable({
   INVITATION_PIN_MISMATCH: {
     status: 502,
     message: ({ address, primary }: { address: string; primary: string }) =>
-      `Cannot join the federation: the server behind gateway ${address} has no certificate for primary "${primary}" from the CA that the invitation pins`,
-    hint: () => 'the invitation was not sent; if the CA of the servers was rotated, create a new invitation',
+      `Cannot join the federation: the server behind gateway ${address} could not prove that it belongs to primary "${primary}": it has no valid certificate for that name from the CA that the invitation pins`,
+    hint: () =>
+      'the secret in the invitation was not disclosed to that server. If the CA of the servers was rotated, create a new invitation',
   },
   JOIN_UNREACHABLE: {
     status: 502,
@@ -71,9 +72,9 @@ export const joinError = errorTable({
   SERVER_CERTIFICATE_OVERDUE: {
     status: 500,
     message: ({ datacenter, notAfter }: { datacenter: string; notAfter: string }) =>
-      `Cannot renew the server certificate of datacenter "${datacenter}", which is valid until ${notAfter}: the primary is unreachable or refuses`,
+      `Cannot renew the server certificate of datacenter "${datacenter}", which is valid until ${notAfter}: the primary is unreachable or rejects the request`,
     hint: ({ datacenter }: { datacenter: string }) =>
-      `restore the connection to the primary; after that time, ${inviteAgain(datacenter)}`,
+      `restore the connection to the primary; if the certificate has expired, ${inviteAgain(datacenter)}`,
   },
   SERVER_CA_UNUSABLE: {
     status: 400,

@@ -21,7 +21,7 @@ import { followWanKeys } from './wan-keyring.ts'
 
 export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
   readonly wanIdentity: WanIdentity
-  /** The paths of the `federation` settings; empty if unset. */
+  /** The path in `federation.invitation_file`; empty if unset, as are the paths in `serverCa`. */
   readonly invitationFile: string
   readonly serverCa: { readonly certFile: string; readonly keyFile: string }
   /** Retries everything that is waiting for the primary. */
@@ -30,7 +30,7 @@ export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | '
 
 /** Registers the operations and tasks with the trust core, which starts and stops the tasks. */
 export class InvitationService {
-  /** Returns the identity for connections that redeem an invitation, or undefined if this server accepts none. */
+  /** Returns the TLS identity to present to a joining datacenter; undefined if this server cannot accept joins. */
   readonly joinIdentity: () => TlsIdentity | undefined
   readonly #context: JoinContext
 

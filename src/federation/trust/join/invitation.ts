@@ -8,7 +8,10 @@ import { hash } from 'node:crypto'
 import { parseHostPort } from '#base'
 import { joinError } from './errors.ts'
 
-/** The name of the primary until a datacenter that has only `federation.invitation_file` has joined. */
+/**
+ * Placeholder for the primary's name. A datacenter that is configured only with `federation.invitation_file` uses it
+ * until the invitation is redeemed.
+ */
 export const PENDING_PRIMARY = 'pending-invitation'
 export const MAX_INVITATION_CHARACTERS = 8192
 export const MAX_INVITATION_GATEWAYS = 16

@@ -25,7 +25,7 @@ export interface StoredInvitation {
   readonly secretHash: string
   readonly createdAtMs: number
   readonly expiresAtMs: number
-  /** Null keeps the prefixes of an existing member. */
+  /** The service name prefixes whose config entries the member may write. Null leaves an existing grant unchanged. */
   readonly prefixes: readonly string[] | null
   /** Identifies the key and credential of the request that has redeemed the invitation. */
   readonly redeemedBy?: string
@@ -109,15 +109,16 @@ function admittedMember(
   const JoinedAt = new Date(wallMs).toISOString()
   const member =
     before ?? FederationMember.of({ Datacenter: datacenter, Status: 'active', JoinedBy: 'invitation', JoinedAt })
-  // A new ID revokes the certificates of an earlier invitation. A member that is being converted keeps its ID and
-  // `JoinedBy` until its servers have switched (settlement.ts), so that its current certificate works until then.
+  // Assigning a new member ID revokes the certificates issued under an earlier invitation. A member that is converting
+  // from the federation secret retains its ID and `JoinedBy`, so that its current certificate works until all of its
+  // servers have switched (settlement.ts).
   const Converting = member.JoinedBy !== 'invitation'
   return {
     ...member,
     ID: Converting && !member.Converting ? member.ID : ID,
     Converting,
     Absent: false,
-    // A former primary has held more than the federation secret contains.
+    // The original primary (`founder`) had access to everything in the federation secret.
     HeldSecret: member.HeldSecret || member.JoinedBy === 'founder',
     CredentialHashes: [hash],
     Renewed: member.RenewalWanted,

@@ -43,10 +43,11 @@ export function authorizeTrustChange<A>(_: A, permissions: AclPermissions): void
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 }
 
-/** Returns why a caller that has the permissions still must not change the federation, or undefined. */
+/** Applies checks beyond ACL permissions to a federation change. Returns the reason to deny it, or undefined. */
 function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: CallContext): string | undefined {
   if (read(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
-  // A member sees the tokens that pass through it, and could take over another member or widen its own permissions.
+  // Deny requests forwarded by an invited datacenter. It can capture the tokens that it forwards, and could use one to
+  // take over another member or widen its own permissions.
   const caller = activeMember(context.core.record(), callerDatacenter ?? '')
   const isInvited = caller?.JoinedBy === 'invitation' || caller?.Converting
   if (!isInvited || caller.Datacenter === context.core.datacenter) return undefined
@@ -57,7 +58,7 @@ function prefixesRefusal(prefixes: readonly string[] | null): string | undefined
   if ((prefixes?.length ?? 0) > MAX_PREFIXES) return `there are more than ${MAX_PREFIXES} prefixes`
   const isInvalid = (prefix: string) => prefix.length > MAX_PREFIX_CHARACTERS || /[^\x21-\x7e]|\*/.test(prefix)
   if (!prefixes?.some(isInvalid)) return undefined
-  return `a prefix must have at most ${MAX_PREFIX_CHARACTERS} printable ASCII characters and no "*"; "" is every service`
+  return `a prefix must have at most ${MAX_PREFIX_CHARACTERS} printable ASCII characters and no "*"; an empty prefix matches every service`
 }
 
 const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
@@ -72,7 +73,7 @@ export function isNewToUnsupported(
   if (!signer) return true
   // The primary itself presents a certificate from an exclusive CA, so every member that can connect trusts that CA.
   if (signer.Exclusive || isUnderTlsCa(signer.CertPEM, tlsCaPem)) return false
-  // A new invitation is the only way back for an invited member whose certificate has expired.
+  // Always allow inviting an invited member again, which is its only way to recover from an expired certificate.
   return activeMember(trust, datacenter)?.JoinedBy !== 'invitation'
 }
 
@@ -189,7 +190,8 @@ export function serverCaOperation(context: JoinContext) {
       if (!signer) throw refused("the primary's new CA is not active yet")
       const { ca, keyPem } = signer
       if (ca.Source === 'generated' && context.acls) {
-        // Permissions are not enough, because a replication token also has acl:write and operator:write.
+        // Exporting the key requires a global management token. ACL permissions are not enough, because a replication
+        // token also has acl:write and operator:write.
         const token = read(context, (tx) => tx.aclTokens.get(permissions.accessor))
         const isManagement = !token?.Local && token?.Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)
         permissions.need(isManagement === true, 'global-management')

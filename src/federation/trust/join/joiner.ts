@@ -1,8 +1,8 @@
 /**
  * The joining datacenter's side of an invitation. Runs on its leader, for `federation.invitation_file` or on request.
  *
- * The leader stores a new key and credential before it redeems the invitation, because the primary accepts a second
- * request only with the same two. Nothing uses them until the response has been stored.
+ * The leader stores a new key and credential before it redeems the invitation, because the primary accepts a retry only
+ * with the same key and credential. Neither is used until the response has been stored.
  */
 import { createPublicKey } from 'node:crypto'
 import { codeOf, credentialHash, messageOf } from '#base'
@@ -24,7 +24,7 @@ import { readSmallFile } from './small-file.ts'
 import { storeWanKeys } from './wan-keyring.ts'
 
 const PENDING_JOIN = 'pending-join'
-/** The IDs of the invitations that this datacenter has redeemed, so that a stale file is not an error. */
+/** Storage key for the IDs of redeemed invitations, so that a leftover invitation file does not cause an error. */
 const REDEEMED = 'redeemed-invitations'
 const MAX_REDEEMED = 16
 const TASK = 'joining with federation.invitation_file'
@@ -39,7 +39,7 @@ export class Joiner {
   readonly #context: JoinContext
   readonly #onJoined: () => void
   #last: Promise<unknown> = Promise.resolve()
-  /** The content of the file that the primary has refused, which is not sent again. */
+  /** The last invitation that the primary rejected, and the error. The same invitation is not sent again. */
   #refused: { readonly text: string; readonly error: unknown } | undefined
   #lastLogged = ''
 
@@ -67,7 +67,7 @@ export class Joiner {
     this.#onJoined = onJoined
   }
 
-  /** Redeems the invitation in a file, unless that has been done. A failure becomes a problem in the status.
+  /** Redeems the invitation in a file, unless it is already redeemed. Failures appear in the federation status.
    * @param path - empty if no file is configured */
   async joinWithFile(path: string, signal: AbortSignal): Promise<void> {
     if (path === '') return recordProblem(this.#context, TASK, undefined)
@@ -76,7 +76,8 @@ export class Joiner {
     const { core } = this.#context
     const hasJoined = core.isPrimary || read(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined
     await recordProblem(this.#context, TASK, hasJoined ? undefined : error)
-    // A member does not need its file any more. The cause still matters to an operator who is inviting it again.
+    // After joining, a bad invitation file is not a status problem. Log it anyway, in case an operator is inviting the
+    // datacenter again.
     if (!hasJoined || error === undefined || messageOf(error) === this.#lastLogged) return
     this.#lastLogged = messageOf(error)
     const level = codeOf((error as Error).cause) === 'ENOENT' ? 'debug' : 'info'
@@ -144,7 +145,7 @@ export class Joiner {
     this.#onJoined()
   }
 
-  /** Finds what would make the join useless, while the invitation can still be used again. */
+  /** Checks that this datacenter is compatible with the federation, before the single-use invitation is consumed. */
   #check(invitation: Invitation): void {
     const { core, domain, acls } = this.#context
     const { clock, lan, wan } = core.dependencies

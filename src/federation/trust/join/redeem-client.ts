@@ -16,7 +16,10 @@ const GATEWAY_TIMEOUT_MS = 5_000
 const MAX_REPLY_BYTES = 4 * 1024 * 1024
 const REFUSAL = /the primary refuses the invitation for datacenter "[^"]*", because (.{1,300})/
 
-/** @throws INVITATION_REFUSED, INVITATION_PIN_MISMATCH, JOIN_UNREACHABLE */
+/**
+ * Redeems an invitation, trying each of the primary's gateways in turn.
+ * @throws INVITATION_REFUSED, INVITATION_PIN_MISMATCH, JOIN_UNREACHABLE
+ */
 export async function sendRedemption(
   invitation: Invitation,
   request: RedeemRequest,
@@ -62,7 +65,7 @@ export async function sendRedemption(
 function isPinned(socket: TLSSocket, caId: string, servername: string, wallMs: number): boolean {
   const [leaf, ca] = peerChainOf(socket)
   if (!leaf || !ca || caIdOf(ca) !== caId || !isSignedBy(leaf, ca)) return false
-  // The same CA signs the certificates of all members, so the name matters as much as the pin.
+  // The same CA signs the certificates of all members, so also check that the name is the primary's.
   const isPrimary = leaf.checkHost(servername, { subject: 'never', wildcards: false }) !== undefined
   return isPrimary && wallMs < leaf.validToDate.getTime()
 }

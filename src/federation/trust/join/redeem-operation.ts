@@ -1,5 +1,6 @@
 /**
- * The primary's unauthenticated entrance for a datacenter that redeems an invitation: its TLS identity and its RPC.
+ * The RPC with which a datacenter redeems an invitation, and the TLS identity that the primary presents for it. The
+ * caller needs no client certificate.
  */
 import { createPublicKey } from 'node:crypto'
 import { activeMember } from '#ca'
@@ -14,7 +15,7 @@ import { joinError } from './errors.ts'
 import { presentedInvitation, redeemInvitation } from './invitations.ts'
 
 export const REDEEM_METHOD = 'Federation.Redeem'
-/** A request has a P-256 CSR and a few short strings. */
+/** Maximum size of a Federation.Redeem request, which has only a P-256 CSR and a few short strings. */
 export const MAX_REDEEM_BYTES = 4096
 
 export function redeemOperation(context: JoinContext) {
@@ -30,7 +31,7 @@ export function redeemOperation(context: JoinContext) {
       const datacenter = args.Member.slice(0, 64)
       const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
       if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is no longer the primary`)
-      // The secret comes first, so that a stranger causes neither a signature check nor a round trip to the store.
+      // Verify the secret first, so that an unauthenticated client cannot trigger a signature check or a store write.
       read(context, (tx) => presentedInvitation(tx, args))
       if (!isCredentialHash(args.CredentialHash)) throw refused('the request has no valid credential hash')
       const publicKey = requestedKey(args.CSR, datacenter)
@@ -42,7 +43,8 @@ export function redeemOperation(context: JoinContext) {
       })
       const SecretGossipKeys = (await core.dependencies.wan?.localKeys()) ?? []
       const Trust = core.requireRecord()
-      // An eviction in the meantime may already have installed the next gossip key.
+      // Check the membership again. If the datacenter was just evicted, the keyring may hold a new key that it must not
+      // get.
       if (!activeMember(Trust, datacenter)?.CredentialHashes?.includes(args.CredentialHash)) {
         throw refused('the datacenter was evicted')
       }
@@ -53,8 +55,9 @@ export function redeemOperation(context: JoinContext) {
 }
 
 /**
- * Returns a function that gives the identity with which this server proves that it is the primary. It comes from the
- * active CA, which invitations pin, because everyone with the federation secret has the key of the `tls` CA.
+ * Returns a getter for the TLS identity with which this server proves to a joining datacenter that it is the primary.
+ * The certificate is signed by the active server CA, which invitations pin. The CA in the `tls` settings would prove
+ * nothing, because the federation secret contains its key.
  */
 export function joinIdentitySource(context: JoinContext): () => TlsIdentity | undefined {
   const { core, domain } = context

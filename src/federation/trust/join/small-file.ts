@@ -7,7 +7,10 @@ import { decodeFileText } from '#codec'
 /** How often a server reads its invitation and CA files. */
 export const FILE_POLL_MS = 2_000
 
-/** @throws the file system's error, TEXT_ENCODING, or an error for a file that is too large or not a regular file */
+/**
+ * Reads a text file of at most `maxBytes`.
+ * @throws the file system's error, TEXT_ENCODING, or an error for a file that is too large or not a regular file
+ */
 export async function readSmallFile(path: string, maxBytes: number): Promise<string> {
   const facts = await stat(path)
   if (!facts.isFile()) throw new Error(`"${path}" is not a regular file`)

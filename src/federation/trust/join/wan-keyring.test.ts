@@ -1,5 +1,5 @@
 /**
- * Tests which stored gossip keys a server takes, against a real store.
+ * Tests which stored gossip keys a server installs, against a real store.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,9 +1,9 @@
 /**
  * Gives the servers of an invited datacenter the keys of the WAN gossip pool. The LAN pool keeps its own key.
  *
- * The keys arrive with the join and are kept in the store, where a server that is added later finds them. Keys are
- * rotated through gossip, so the leader copies its keyring to the store, and a server takes the stored keys only after
- * a join or if it has none of them. It does not take the earlier keys that a snapshot restore brings back.
+ * The keys arrive in the join response, and are stored for servers that are added later. Key rotation happens through
+ * gossip, so the leader copies its keyring to the store after each change. A server installs the stored keys only after
+ * a join, or if its keyring has none of them. Older keys from a restored snapshot are ignored.
  */
 import type { WriteTx } from '#state'
 import { jsonSecret, putJsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
@@ -13,7 +13,7 @@ interface StoredKeys {
   /** The ID of the invitation that the keys came with. */
   readonly joinId: string
   readonly keys: readonly string[]
-  /** Counts the changes since the join. */
+  /** The number of keyring changes since the datacenter joined. */
   readonly generation: number
 }
 
@@ -21,7 +21,10 @@ export function storeWanKeys(tx: WriteTx, joinId: string, keys: readonly string[
   if (keys.length > 0) putJsonSecret<StoredKeys>(tx, WAN_KEYS, { joinId, keys, generation })
 }
 
-/** @param onAdopted - called when this server has the stored keys, with which it can join the WAN pool */
+/**
+ * Syncs the WAN keyring with the store.
+ * @param onAdopted - called once this server has installed the stored keys and can join the WAN pool
+ */
 export function followWanKeys(context: JoinContext, onAdopted: () => void): void {
   const { core } = context
   const { wan, state } = core.dependencies

@@ -1,5 +1,5 @@
 /**
- * Errors of the check of a datacenter's Kubernetes Secrets.
+ * Errors of the RPC with which the Kubernetes controller reports outdated Secrets during a rotation.
  */
 import { errorTable } from '#base'
 
@@ -7,6 +7,6 @@ export const secretsCheckError = errorTable({
   SECRETS_CHECK_INVALID: {
     status: 400,
     message: ({ secrets, length }: { secrets: number; length: number }) =>
-      `Invalid check of Kubernetes Secrets: it may list ${secrets} Secrets, and each text must be one line of at most ${length} characters`,
+      `Invalid check of Kubernetes Secrets: the request may list at most ${secrets} Secrets, and each value must be one line of at most ${length} characters`,
   },
 })

@@ -1,9 +1,10 @@
 /**
- * Makes a rotation wait for this datacenter's Kubernetes controller, because a pod that starts from an outdated Secret
- * needs the old material.
+ * Blocks a rotation until this datacenter's Kubernetes controller has updated its Secrets. A pod that starts from an
+ * outdated Secret works only while the old keys, tokens and CAs are still accepted.
  *
- * The controller acknowledges each step. Once a controller has sent a check, a step that it has not acknowledged counts
- * as stale, so a rotation cannot outrun a controller that is slow or down.
+ * The controller acknowledges each rotation step by sending a check (Federation.SecretsCheck). After its first check,
+ * the Secrets are treated as stale in every unacknowledged step, so a rotation waits for a controller that is slow or
+ * down.
  */
 import {
   Empty,
@@ -19,10 +20,10 @@ import { runningRotation } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { secretsCheckError } from './errors.ts'
 
-/** The name of the trust secret that stores the check. That table is local to the datacenter. */
+/** The key of the controller's last check in the `trustSecrets` table, which is not replicated. */
 const CHECK = 'kubernetes-secrets-check'
 const MAX_STALE_SECRETS = 16
-/** The primary rejects a report with a longer name. */
+/** Maximum length of a Secret's name or a step. The primary rejects trust reports with longer names. */
 const MAX_TEXT_LENGTH = 256
 const UNCHECKED = 'the controller has not checked them yet (see `hanse k8s status`)'
 

@@ -42,7 +42,8 @@ export function deleteReplicationTokens(tx: WriteTx, ended: readonly FederationM
   }
   for (const accessor of accessors) {
     if (accessor === ANONYMOUS_ACCESSOR || tx.aclTokens.get(accessor) === undefined) continue
-    // The federation secret gives every secondary the same token, so a member whose token is unknown probably has it.
+    // The federation secret gives every secondary the same token, so assume that a member with an unknown token uses
+    // this one.
     const sharing = users.filter(({ ReplicationAccessors: known }) => !known?.length || known.includes(accessor))
     const kept = `Its replication token ${accessor} is still valid, because`
     if (sharing.length > 0) {
@@ -66,7 +67,10 @@ function listOf(names: readonly string[]): string {
 
 type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** Returns the datacenters in which each link applies; an empty list means all. Deleted policies are left out. */
+/**
+ * Returns the datacenters in which each linked policy or identity applies; an empty list means all. Deleted policies
+ * are left out.
+ */
 function scopesOf(tx: ReadTx, links: Links): readonly (readonly string[])[] {
   const policies = (links.Policies ?? []).flatMap(({ ID }) => tx.aclPolicies.get(ID) ?? [])
   return [
@@ -77,7 +81,7 @@ function scopesOf(tx: ReadTx, links: Links): readonly (readonly string[])[] {
   ]
 }
 
-/** An object to delete, as it is named to the operator. */
+/** A pending deletion of an ACL object. `name` is shown to the operator. */
 interface Deletion {
   readonly name: string
   run(tx: WriteTx): unknown
@@ -100,7 +104,7 @@ async function deleteAll(state: CallContext['state'], find: (tx: ReadTx) => read
  * Deletes a datacenter's auth method with its tokens, and the tokens, roles and policies that apply only in that
  * datacenter.
  *
- * @returns what was deleted, as noun phrases
+ * @returns descriptions of the deleted objects, such as "roles a, b"
  */
 export async function deleteAclObjects(
   { state, permissions }: CallContext,
@@ -109,7 +113,7 @@ export async function deleteAclObjects(
   const isOnlyThere = (scopes: readonly (readonly string[])[]) =>
     scopes.length > 0 && scopes.every((scope) => scope.length > 0 && scope.every((name) => name === datacenter))
   const method = `${AUTH_METHOD_PREFIX}${datacenter}`
-  // The auth method goes first, so that no login can add a token afterwards.
+  // Delete the auth method first, so that no login can add a token afterwards.
   const { value: hadMethod } = await state.write((tx) => tx.deleteAclAuthMethod(method))
   const tokens = await deleteAll(state, (tx) =>
     tx.aclTokens.all().flatMap((token) => {

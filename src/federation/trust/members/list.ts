@@ -1,6 +1,6 @@
 /**
  * Federation.Members: the trust record as operators see it. Every datacenter responds from its own replica, so the list
- * is available while the primary is not. Only the primary has the members' reports.
+ * is available even when the primary is down. Only the primary has the members' reports.
  */
 import { X509Certificate } from 'node:crypto'
 import { compareTrustVersions } from '#ca'
@@ -28,7 +28,7 @@ export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = 
     const trust = tx.federationTrust()
     if (trust === undefined) return FederationMembers.of({ ServerCAs: [], Members: [], Protections: [] })
     const { Primary, Epoch, Version, IssuerBinding, Rotation } = trust
-    // A query may depend only on the store, so it knows no servers from gossip.
+    // `serversOf` returns nothing, because a query's result may depend only on the store, not on gossip.
     const view = { trust, reportOf: (name: string) => tx.memberReports.get(name), serversOf: () => [] }
     const reportOf = (member: FederationMember) => {
       if (member.Status !== 'active') return MemberReportSummary.of()

@@ -36,8 +36,9 @@ export function addMembership(core: TrustCore, dependencies: MembershipDependenc
 }
 
 /**
- * A member that joined with the federation secret is not limited in gossip: it has the key of the servers' CA, and
- * could present the certificate of any datacenter.
+ * Returns the datacenters to block (`evicted`, `left`) and those whose WAN gossip is restricted (`limited`). Only
+ * datacenters that joined by invitation are restricted. The others have the server CA's key from the federation secret,
+ * so they could bypass the restriction with another datacenter's certificate.
  */
 function restrictionsOf(trust: FederationTrust | undefined, own: string) {
   const isOther = (name: string) => name !== own && name !== trust?.Primary

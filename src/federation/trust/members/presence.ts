@@ -1,8 +1,10 @@
 /**
- * Records in the trust record what the primary's leader sees of each member in the WAN pool.
+ * Tracks which member datacenters have servers in the WAN pool, and stores the result in the trust record. Runs on the
+ * primary's leader.
  *
- * A member whose servers have all left the pool, or were removed from it, is absent: it loses its federation state and
- * delays no change. It keeps its credentials and issuers, and is present again as soon as one of its servers rejoins.
+ * A member whose servers have all left the pool, or were removed from it, is marked absent: its federation state is
+ * deleted, and trust changes do not wait for it. It retains its credentials and issuers, and is present again as soon
+ * as one of its servers rejoins.
  */
 import { activeMember, activeMembers, withMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
@@ -11,14 +13,18 @@ import { asServer } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { unsupportedReason } from '../waits.ts'
 
-/** Limits the text that a gossip name adds to the record. */
+/** Maximum length of a member's `Unsupported` text, which includes a node name received through gossip. */
 const MAX_REASON_LENGTH = 200
 
 export function trackPresence(core: TrustCore): void {
   const { state, wan, router, clock, log } = core.dependencies
-  /** The datacenters that have been in the pool. After a start the pool is empty, which says nothing about anyone. */
+  /**
+   * The IDs of the members seen in the WAN pool since startup. Only these can be marked absent, because the pool is
+   * always empty right after startup.
+   */
   const seen = new Set<string>()
-  // Gossip forgets a server that has been unreachable for 72 hours. That server has not left, and may still return.
+  // Gossip reaps a failed server after 72 hours. The server did not leave and may return, so remove its datacenter from
+  // `seen`, which prevents it from being marked absent.
   core.addTask('server', (signal) => {
     const stop = wan?.on((event) => {
       if (event.type !== 'member-reap') return
@@ -42,7 +48,7 @@ export function trackPresence(core: TrustCore): void {
   core.addReconciler('primary', 'record which members are present', async () => {
     const inPool = new Set(wan?.members().map((member) => asServer(member)?.datacenter))
     for (const { Datacenter, ID } of activeMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
-    // One transaction for each member, because the retained exports of several would not fit into one.
+    // Use one transaction per member: the retained ServiceExports of several members could exceed the size limit.
     for (const { ID, Datacenter: datacenter } of changedIn(core.record())) {
       const { value: hasDeparted } = await state.write((tx) => {
         const before = changedIn(tx.federationTrust()).find((member) => member.ID === ID)

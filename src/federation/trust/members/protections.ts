@@ -1,5 +1,6 @@
 /**
- * Derives from the trust record which protections are in effect, and which datacenters prevent the others. Pure.
+ * Computes from the trust record which of the federation's security protections are in effect. For each protection that
+ * is not, lists the datacenters that block it. Pure.
  */
 import { activeMembers } from '#ca'
 import { type FederationMember, type FederationTrust, Protection, type RotationWait } from '#codec'
@@ -28,7 +29,10 @@ function identityRemedy({ IssuerBinding }: FederationTrust): string {
     : 'wait until all members have replaced their certificates'
 }
 
-/** @param view - the members' reports; undefined outside the primary */
+/**
+ * Returns the state of each security protection, for `hanse federation status`.
+ * @param view - the members' reports; undefined outside the primary
+ */
 export function protectionsOf(trust: FederationTrust, view: MembersView | undefined): readonly Protection[] {
   const unsupported = presentMembers(trust).flatMap(({ Datacenter, Unsupported: Reason }) =>
     Reason === '' ? [] : [{ Datacenter, Reason }],
@@ -51,7 +55,7 @@ export function protectionsOf(trust: FederationTrust, view: MembersView | undefi
   ]
 }
 
-/** Returns the protections of a federation whose primary keeps no trust record. */
+/** Returns all protections as not in effect, for a federation whose primary does not support the trust record. */
 export function protectionsPreventedBy(primary: RotationWait): readonly Protection[] {
   return (Object.keys(DESCRIPTIONS) as (keyof typeof DESCRIPTIONS)[]).map((name) =>
     protection(name, [primary], UPGRADE),

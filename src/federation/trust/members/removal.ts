@@ -20,7 +20,10 @@ import { deleteAclObjects, deleteReplicationTokens } from './acl-cleanup.ts'
 
 type Ending = 'evicted' | 'left'
 
-/** How long the primary waits for the members' reports. A member that leaves must still be able to get the response. */
+/**
+ * How long the primary waits for the members to confirm a removal. For a leave, the response must reach the leaving
+ * datacenter before its connections are closed (`LEAVE_GRACE_MS`).
+ */
 const REPORT_WAIT_MS: Readonly<Record<Ending, number>> = { evicted: 5_000, left: LEAVE_GRACE_MS / 2 }
 
 export function removalOperation(core: TrustCore, ending: Ending): CallOperation<RemoveMemberRequest, RemovedMember> {
@@ -32,7 +35,7 @@ export function removalOperation(core: TrustCore, ending: Ending): CallOperation
     scope: 'primary',
     checkSent({ Member }) {
       core.requireSupport()
-      // The eviction would close the connection on which the response has to come back.
+      // A datacenter cannot evict itself, because the eviction would close the connection that carries the response.
       if (ending === 'evicted' && foldCase(Member) === core.datacenter)
         throw membershipError('EVICT_OWN_DATACENTER', core)
     },
@@ -93,7 +96,10 @@ function entriesOf(trust: FederationTrust | undefined, datacenter: string): read
   return (trust?.Members ?? []).filter(({ Datacenter }) => foldCase(Datacenter) === datacenter)
 }
 
-/** Whether anything knows of a datacenter that is not in the record, such as one that was never able to register. */
+/**
+ * Whether a datacenter appears in gossip, the federation states or a member's report. This allows removing a datacenter
+ * that is missing from the trust record, for example because it never managed to register.
+ */
 function isKnown(tx: ReadTx, { router }: CallContext, datacenter: string): boolean {
   return (
     router.datacenters().includes(datacenter) ||
@@ -102,7 +108,11 @@ function isKnown(tx: ReadTx, { router }: CallContext, datacenter: string): boole
   )
 }
 
-/** @returns whether the record has changed. @throws REMOVE_PRIMARY, MEMBER_UNKNOWN, TRUST_NOT_READY */
+/**
+ * Marks a member as evicted or left in the trust record.
+ * @returns whether the record has changed
+ * @throws REMOVE_PRIMARY, MEMBER_UNKNOWN, TRUST_NOT_READY
+ */
 function endMembership(tx: WriteTx, context: CallContext, datacenter: string, Status: Ending): boolean {
   const trust = tx.federationTrust()
   if (trust?.Primary !== context.datacenter) throw membershipError('TRUST_NOT_READY', context)
@@ -126,7 +136,10 @@ function endMembership(tx: WriteTx, context: CallContext, datacenter: string, St
   return tx.updateFederationTrust((before) => withRotation(withIssuerBinding({ ...before, Members }), rotation))
 }
 
-/** Waits until every member that can apply the record has done so, or until the deadline. @returns the others */
+/**
+ * Waits until all members that support the trust record have applied this version, or until the deadline.
+ * @returns the members that have not applied it
+ */
 async function untilApplied(
   core: TrustCore,
   trust: FederationTrust,
@@ -169,7 +182,7 @@ function remainingSteps(
       `Stop the servers of ${name}. If its data may fall into other hands, run: hanse federation evict ${name}`,
     ]
   }
-  // A former primary has had every key and token.
+  // The original primary (`founder`) had access to every key and token, so it needs the same warning.
   if (entries.some(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')) {
     steps.push(
       `${name} has held the federation secret, with which it could get the keys of both CAs${acls ? ' and every global token' : ''}. Unless you have done so since the eviction, run: hanse federation rotate all -compromised`,

@@ -1,5 +1,6 @@
 /**
- * What federation trust adds to `hanse federation status`: the protections, and evictions that the primary has lost.
+ * The trust-related parts of `hanse federation status`: security protections, and evictions that are missing in the
+ * primary, for example after a snapshot restore.
  */
 import { isFormerMember } from '#ca'
 import type { Protection } from '#codec'
@@ -9,10 +10,10 @@ import type { TrustCore } from '../trust-core.ts'
 import { unsupportedReason } from '../waits.ts'
 import { protectionsOf, protectionsPreventedBy } from './protections.ts'
 
-/** A member may be hostile, so only this many of the names in its report become problems. */
+/** Maximum number of EVICTION_LOST problems per reporting member, so that a hostile member cannot flood the status. */
 const MAX_LOST_PER_MEMBER = 8
 
-/** Returns no protections while nothing is known, as outside a federation. */
+/** Returns the state of each security protection. Empty if the state is unknown, for example without a federation. */
 export function currentProtections(core: TrustCore): readonly Protection[] {
   const servers = core.isPrimary ? [] : core.dependencies.router.servers(core.primary)
   const trust = core.record()
@@ -34,7 +35,7 @@ export function lostEvictionProblems(core: TrustCore): readonly FederationProble
   }).value
   return lost.map(({ name, witness }) => ({
     Code: 'EVICTION_LOST',
-    Message: `Datacenter "${witness}" knows that "${name}" was evicted, but primary "${core.primary}" does not, as after a restore from an earlier snapshot`,
-    Hint: `if you did evict it, run again: hanse federation evict ${name}`,
+    Message: `Datacenter "${witness}" knows that "${name}" was evicted, but primary "${core.primary}" does not. The primary may have been restored from an older snapshot`,
+    Hint: `if the eviction was intended, repeat it: hanse federation evict ${name}`,
   }))
 }

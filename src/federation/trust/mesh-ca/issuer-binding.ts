@@ -1,13 +1,14 @@
 /**
- * How the primary advances the issuers in the trust record as the members' reports arrive: it enforces the binding,
- * releases new issuers, and prunes those that no leaf needs. Pure.
+ * Updates the issuers (per-datacenter intermediate CAs) in the trust record, based on the members' reports. The primary
+ * enforces issuer binding once all proxies are ready, releases a new issuer for signing once all proxies trust it, and
+ * prunes unused issuers. Pure.
  */
 import { compareTrustVersions, issuerKeyId, issuerPolicyOf } from '#ca'
 import { type FederationMember, type FederationTrust, type MeshIssuer, type RotationWait, ZERO_TIME } from '#codec'
 import { type MembersView, type ServerCheck, waitingFor } from '../waits.ts'
 import { keyIdsInUse, onceComplete, waitingForReporting, withLagging } from './usage.ts'
 
-/** What the primary's CA contributes to the decisions. */
+/** The inputs from the primary's CA that determine which issuers can be pruned. */
 export interface IssuerFacts {
   readonly rootIds: readonly string[]
   readonly leafTtlMs: number
@@ -25,13 +26,16 @@ function trustsIssuers(issuers: readonly MeshIssuer[]): ServerCheck {
   })
 }
 
-/** Returns the members for which enforcing the binding now would make calls fail, or would have no effect. */
+/**
+ * Returns the members that are not ready for issuer binding to be enforced: either their traffic would be rejected, or
+ * their proxies would not check issuers.
+ */
 export function waitingForEnforcement(view: MembersView): readonly RotationWait[] {
   const { trust } = view
   if (!trust) return []
   const trustsAll = trustsIssuers(issuerPolicyOf(trust)?.Issuers ?? [])
   return waitingFor(view, (server, member) => {
-    // A server that does not know about the binding would sign with its next issuer before that is released.
+    // A server with an outdated trust record could start signing with a new intermediate before all proxies trust it.
     if (compareTrustVersions(server, trust) < 0) return 'has not applied the current trust record'
     const keyIds = (member.Issuers ?? []).map(issuerKeyId)
     if (!keyIds.includes(server.SigningKeyID)) return 'does not sign with a named intermediate yet'
@@ -54,11 +58,13 @@ function advancedIssuers(view: MembersView, member: FederationMember, facts: Iss
   const { nowMs } = facts
   const issuers = member.Issuers ?? []
   const isValid = ({ NotAfter }: MeshIssuer) => Date.parse(NotAfter) > nowMs
-  // A former member's issuers stay revoked until they expire, because a secondary may keep their root for longer.
+  // A former member's issuers stay revoked until they expire, even if the primary has pruned their root, because a
+  // secondary may still trust that root.
   if (member.Status !== 'active') return issuers.filter(isValid)
   const signing = oldestSigning(view, member)
   const inUse = keyIdsInUse(view.reportOf(member.Datacenter))
-  // Reports do not cover leaves that applications had signed for keys of their own, so time has to pass as well.
+  // Wait two leaf TTLs before pruning, even if no report lists the issuer. Reports do not cover leaves that
+  // applications obtained with their own CSRs.
   const isSpent = (issuer: MeshIssuer) =>
     issuer.ReplacedAt !== ZERO_TIME &&
     Date.parse(issuer.ReplacedAt) + 2 * facts.leafTtlMs <= nowMs &&
@@ -73,7 +79,10 @@ function advancedIssuers(view: MembersView, member: FederationMember, facts: Iss
   })
 }
 
-/** Returns the record after every change that the reports allow, or the same object if they allow none. */
+/**
+ * Enforces issuer binding, and releases and prunes issuers, as far as the members' reports allow. Returns the updated
+ * trust record, or the same object if nothing changes.
+ */
 export function withIssuersAdvanced(
   view: MembersView & { readonly trust: FederationTrust },
   facts: IssuerFacts,

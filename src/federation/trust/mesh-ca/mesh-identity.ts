@@ -1,6 +1,6 @@
 /**
- * Connects the mesh CA to federation trust: the CA learns what the members report, each server reports what it signs
- * with, and the primary's leader advances the issuers in the trust record.
+ * Integrates the mesh CA with federation trust. The CA gets access to the members' reports, each server reports its
+ * signing certificate, and the primary's leader releases and prunes issuers in the trust record.
  */
 import { type CADriver, type MemberFacts, readSigningCertificate, subjectOf } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
@@ -12,7 +12,7 @@ import { withIssuersAdvanced } from './issuer-binding.ts'
 import { meshRootRotation } from './root-rotation.ts'
 import { hasEarlierRelease, keyIdsInUse, trustsRoot, useOfRoot, waitingForReporting } from './usage.ts'
 
-/** Returns the CA's view of the members. */
+/** Returns the interface through which the mesh CA queries the member datacenters' trust reports. */
 export function memberFacts(core: TrustCore): MemberFacts {
   const { state, random, clock } = core.dependencies
   return {
@@ -37,7 +37,7 @@ function signingReport(tx: ReadTx): Partial<ServerTrustReport> {
 
 async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
   const { state, clock } = core.dependencies
-  // Taken here, because `core.view` reads the state, which a transaction does not allow.
+  // Get this outside the transaction: `core.view` starts its own state read, which cannot be nested in a transaction.
   const { serversOf } = core.view
   const advanced = (tx: ReadTx): FederationTrust | undefined => {
     const trust = tx.federationTrust()
@@ -55,7 +55,7 @@ async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
   })
 }
 
-/** Registers the CA's tasks, its part of the report, and the rotation of the mesh's root. */
+/** Registers the CA's tasks, its fields in the server's trust report, and the rotation of the mesh's root. */
 export function connectMeshCa(core: TrustCore, ca: CADriver): void {
   const { state } = core.dependencies
   core.contribute(() => state.read(signingReport).value)
@@ -68,6 +68,6 @@ export function connectMeshCa(core: TrustCore, ca: CADriver): void {
     signal.addEventListener('abort', stop, { once: true })
   })
   core.addReconciler('leader', 'reconcile the mesh CA', async () => ca.reconcile())
-  core.addReconciler('primary', 'advance the issuers of the mesh', () => advanceIssuers(core, ca))
+  core.addReconciler('primary', 'update the list of intermediate CAs', () => advanceIssuers(core, ca))
   core.rotations.register('mesh-root', meshRootRotation(core, ca))
 }

@@ -1,6 +1,6 @@
 /**
- * The rotation of the mesh's root, and with it of every intermediate and leaf. The CA does the work
- * (ca/primary-staging.ts); the steps here let it proceed, and tell from the members' reports when it is done.
+ * Rotates the mesh's root CA, which also replaces every intermediate and leaf. The CA does the work
+ * (ca/primary-staging.ts). The steps here trigger each stage, and use the members' reports to detect its completion.
  */
 import { activeMembers, type CADriver, withIssuerBinding } from '#ca'
 import type { RotationWait } from '#codec'
@@ -19,7 +19,8 @@ const BLOCKERS = {
 
 export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation {
   const own = (Reason: string): readonly RotationWait[] => [{ Datacenter: core.datacenter, Reason }]
-  // Members that never report rely on the cross-signed root, which a compromised root must not issue.
+  // Normally, skip members that send no reports: the cross-signed certificate lets them verify the new root. A
+  // compromised root must not cross-sign, so in that case wait for all members.
   const waits = ({ compromised }: RotationRun, check: ServerCheck) =>
     (compromised ? waitingFor : waitingForReporting)(core.view, check)
 
@@ -33,7 +34,7 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
     if (progress.kind === 'staged') {
       const distrusting = waits(run, trustsRoot(progress.rootId))
       if (step === 'distribute' || distrusting.length > 0) return distrusting
-      return own('the new root is not active yet, so that datacenters that do not report can fetch it')
+      return own('the new root is not active yet: datacenters that send no reports need time to fetch it')
     }
     if (step === 'distribute') return []
     if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, usesNoOutdatedIssuer)

@@ -1,34 +1,35 @@
 /**
- * Tells from the members' reports which roots their proxies trust, and which CAs they still use. Pure.
+ * Determines from the members' reports which roots their proxies trust, and which CAs they still use. Pure.
  *
- * Consul and earlier releases never report. Their proxies check no issuers, so no release of an issuer waits for them.
+ * Consul and older Hanse releases send no reports. Their proxies do not check issuers, so a new issuer can start
+ * signing without waiting for them.
  */
 import { X509Certificate } from 'node:crypto'
 import { activeMembers, issuerKeyId, keyIdOf } from '#ca'
 import type { CARoot, MemberReport, RotationWait, ServerTrustReport } from '#codec'
 import { type MembersView, type ServerCheck, unsupportedMembers, waitingFor } from '../waits.ts'
 
-/** Whether a member runs an earlier release of Hanse, or may do so. */
+/** Whether any member datacenter runs, or might run, a Hanse release without federation trust. */
 export function hasEarlierRelease(view: MembersView): boolean {
   return activeMembers(view.trust).some(({ Datacenter, Unsupported }) => {
     const servers = view.serversOf(Datacenter)
-    // After a start, gossip does not know a member's servers until it reaches them. The record has what it last knew.
+    // Right after startup, gossip may not list the member's servers yet. Fall back to the value in the trust record.
     return servers.length === 0 ? Unsupported !== '' : servers.some(({ isHanse, trust }) => isHanse && !trust)
   })
 }
 
-/** Like waitingFor(), but leaves out the members that never report. */
+/** Returns the members whose servers fail `check`, except those that cannot send reports (Consul, older releases). */
 export function waitingForReporting(view: MembersView, check: ServerCheck): readonly RotationWait[] {
   const silent = new Set(unsupportedMembers(view).map(({ Datacenter }) => Datacenter))
   return waitingFor(view, check).filter(({ Datacenter }) => !silent.has(Datacenter))
 }
 
-/** Completes a reason with the proxies that lag behind. */
+/** Appends the IDs of the server's lagging proxies, if any, to a message. */
 export function withLagging(reason: string, { Proxies }: ServerTrustReport): string {
   return Proxies.Lagging?.length ? `${reason} (${Proxies.Lagging.join(', ')})` : reason
 }
 
-/** Returns a check that passes only if the server's report covers all of its proxies. */
+/** Wraps `check` so that it fails until the server's report covers all of its proxies. */
 export function onceComplete(check: ServerCheck): ServerCheck {
   return (server, member) => (server.Proxies.Complete ? check(server, member) : 'is waiting for its proxies to connect')
 }
@@ -42,7 +43,7 @@ export function trustsRoot(rootId: string): ServerCheck {
   )
 }
 
-/** Checks that a server signs under one of these roots, and that all of its leaves are under them. */
+/** Checks that a server's signing certificate and all of its proxies' leaves chain to one of these roots. */
 export function usesOnly(roots: readonly CARoot[]): ServerCheck {
   const ids = roots.map(({ ID }) => ID)
   const rootKeys = roots.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
@@ -55,7 +56,7 @@ export function usesOnly(roots: readonly CARoot[]): ServerCheck {
   })
 }
 
-/** Checks that a server signs with a listed issuer, and that neither that issuer nor any of its leaves is outdated. */
+/** Checks that a server and its proxies' leaves use only issuers that are in the trust record and not outdated. */
 export const usesNoOutdatedIssuer: ServerCheck = onceComplete((server, { Issuers }) => {
   const current = (Issuers ?? []).filter(({ Outdated }) => !Outdated).map(issuerKeyId)
   if (!current.includes(server.SigningKeyID)) return 'still signs with an old intermediate'
@@ -71,9 +72,12 @@ export function keyIdsInUse(report: MemberReport | undefined): readonly string[]
   ])
 }
 
-/** Returns whether a member may still have leaves under a root. @param roots - all roots of the primary */
+/**
+ * Returns whether any member datacenter may still have leaves that chain to a root.
+ * @param roots - all roots of the primary
+ */
 export function useOfRoot(view: MembersView, roots: readonly CARoot[], rootId: string): 'yes' | 'no' | 'unknown' {
-  // The proxies of a datacenter whose servers are gone keep the leaves that they have.
+  // Include lost and absent datacenters: without servers, their proxies continue to use their existing leaves.
   const isKeptFor = activeMembers(view.trust).some(({ Lost, Absent, Issuers }) => {
     if (!Lost && !Absent) return false
     return Issuers?.length ? Issuers.some(({ RootID }) => RootID === rootId) : Lost

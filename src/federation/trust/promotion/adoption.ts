@@ -1,8 +1,8 @@
 /**
- * What a datacenter writes, in one transaction, when it accepts a promotion.
+ * Applies an accepted promotion (a change of the primary datacenter) to the local store, in one transaction.
  *
- * Only the signed part of the trust record comes from the sender. The new primary continues its own replica of the
- * record, and the other datacenters replicate the rest from the new primary.
+ * Only the signed fields (`Primary`, `Epoch`, `Promotion`) are taken from the sender. For the rest of the trust record,
+ * the new primary's replica becomes authoritative, and the other datacenters replicate it.
  */
 import { type Random, uuid } from '#base'
 import {
@@ -16,7 +16,7 @@ import { MEMBER_CREDENTIAL, WRITE_FENCE } from '#endpoints'
 import type { WriteTx } from '#state'
 import { type RotationTarget, runningRotation, unfinishedTargets, withRotation } from '../rotation/rotation-record.ts'
 
-/** The trust secret with which a primary authenticates once it has become a secondary. */
+/** The `trustSecrets` key of the credential that a primary will authenticate with if it is demoted to a secondary. */
 export const STANDBY_CREDENTIAL = 'standby-credential'
 
 export interface AdoptionContext {
@@ -31,16 +31,20 @@ export function adoptPromotion(tx: WriteTx, trust: FederationTrust, notice: Prom
   if (notice.Primary === context.datacenter) becomePrimary(tx, { ...trust, ...notice }, context)
   else {
     if (trust.Primary === context.datacenter) stepDown(tx, notice.Epoch === trust.Epoch)
-    // Version 0 precedes every record that the new primary can send.
+    // Reset the version to 0, so that any record from the new primary is accepted as newer.
     tx.putFederationTrust({ ...trust, ...notice, Version: 0 })
-    // The promotion takes the place of `follow-primary`. The new primary's store is recorded on first contact.
+    // Accept the new primary without `hanse federation follow-primary`. Its store ID is recorded on first contact.
     const ClusterID = tx.caRoots()?.ClusterID ?? ''
     const followed = { Datacenter: notice.Primary, ClusterID, EndIsNoted: true, Copies: CopiedAclIds.of() }
     tx.putFollowedPrimary(FollowedPrimary.of(followed))
   }
 }
 
-/** @param wasConcurrent - whether this datacenter's own promotion lost, so that the new primary never followed it */
+/**
+ * Demotes this primary: blocks global writes, and switches to the standby credential.
+ * @param wasConcurrent - true if this datacenter's promotion lost to a concurrent one. The new primary then never
+ *   replicated the standby credential's hash, so the current credential stays in use
+ */
 function stepDown(tx: WriteTx, wasConcurrent: boolean): void {
   tx.putTrustSecret(WRITE_FENCE, 'demoted')
   const standby = tx.trustSecrets.get(STANDBY_CREDENTIAL)
@@ -57,21 +61,24 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
     const wasPrimary = member.Datacenter === trust.Promotion?.From
     const Lost = member.Lost || (wasPrimary && trust.Promotion?.PrimaryLost === true)
     const credential = standby === '' ? {} : { CredentialHashes: [standby], StandbyCredentialHash: '' }
-    // A primary has had everything that the federation secret gives access to, which matters if it is evicted.
+    // Set `HeldSecret` for the old primary: it had access to the same keys, which must be rotated if it is evicted.
     return { ...member, ...credential, Lost, HeldSecret: member.HeldSecret || wasPrimary }
   })
-  // The keys of both CAs stay behind in the old primary. While the servers use the CA of their `tls` settings, no
-  // primary has that key, so there is nothing to replace. A new server CA has to wait for a lost primary, and would
-  // hold up every later rotation. The keeper of the server CAs replaces it in that case (identity/server-ca-keeper.ts).
+  // The keys of the mesh root and the server CA are not replicated, so the new primary rotates both CAs. The server CA
+  // is skipped in two cases:
+  // - The servers still use the CA from their `tls` settings, whose key no primary stores.
+  // - A former primary is lost, and no `-compromised` rotation is running. The rotation would wait for it and block all
+  //   later rotations, so ServerCaKeeper replaces the CA instead.
   const running = runningRotation(trust)
   const compromised = running?.Compromised === true
   const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
   const own: RotationTarget[] = trust.ServerCAs?.length ? ['server-ca', 'mesh-root'] : ['mesh-root']
-  // The new material of an unfinished rotation is gone too, so its targets start again.
+  // Restart the targets of an unfinished rotation, because its new keys also existed only in the old primary.
   const targets = [...own, ...unfinishedTargets(running)].filter((each) => !skipsServerCa || each !== 'server-ca')
   const request = { id: uuid(random), targets, wallMs, compromised, retireLast: true }
   tx.putFederationTrust(withRotation({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request))
   tx.deleteTrustSecret(WRITE_FENCE)
-  // The bootstrap marker is not replicated. Without it, anyone could bootstrap a management token here.
+  // Mark ACLs as bootstrapped, because that marker is not replicated. Without the marker, anyone could bootstrap a
+  // management token here.
   if (hasAcls && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
 }

@@ -1,5 +1,6 @@
 /**
- * The calls between datacenters during a promotion. They carry no token, because the primary may be lost.
+ * RPCs between datacenters during a promotion. They carry no ACL token, because the primary may be down and unable to
+ * resolve it.
  */
 import { messageOf } from '#base'
 import { decode, EmptyReadRequest, encode } from '#codec'
@@ -7,7 +8,7 @@ import type { CallOperation } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
 
 const PING_TIMEOUT_MS = 3_000
-/** Leaves time for a ping by the other datacenter. */
+/** Longer than `PING_TIMEOUT_MS`, because the called datacenter may ping the primary before it responds. */
 const CALL_TIMEOUT_MS = 8_000
 const MAX_REASON_LENGTH = 500
 
@@ -35,7 +36,7 @@ export function responds(core: TrustCore, datacenter: string): Promise<boolean> 
   )
 }
 
-/** Returns an error or a text from another datacenter in a form that is safe to show to an operator. */
+/** Sanitizes an error or text from another datacenter for display: truncates it and replaces control characters. */
 export function reasonOf(cause: unknown): string {
   const text = typeof cause === 'string' ? cause : messageOf(cause)
   return text.slice(0, MAX_REASON_LENGTH).replace(/\p{Cc}/gu, ' ')

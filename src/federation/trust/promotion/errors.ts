@@ -19,7 +19,7 @@ export const promotionError = errorTable({
   PROMOTION_UNAUTHORIZED: {
     status: 403,
     message: refused,
-    hint: () => 'use a global token with acl:write and operator:write that every datacenter has replicated',
+    hint: () => 'use a global token that has acl:write and operator:write and is replicated to every datacenter',
   },
   PROMOTION_UNSUPPORTED: {
     status: 409,
@@ -50,7 +50,8 @@ export const promotionError = errorTable({
       refused({ candidate, reason: `"${datacenter}" did not respond: ${reason}` }),
     hint: () => 'to see which datacenter is the primary, run: hanse federation status',
   },
-  // The HTTP API returns no hints, and this error is the first that an operator sees after the loss of the primary.
+  // The remedy is part of the message, because the HTTP API omits hints and this is the first error that an operator
+  // sees after losing the primary.
   PROMOTION_NO_HANDOVER: {
     status: 503,
     message: ({ candidate, datacenter, reason }: Refusal & { datacenter: string }) =>
@@ -63,7 +64,7 @@ export const promotionError = errorTable({
     status: 409,
     message: refused,
     hint: () =>
-      'the primary has refused to hand over; to find the cause, run in the candidate: hanse federation status',
+      'the primary has refused to hand over; to find the cause, run in the datacenter to be promoted: hanse federation status',
   },
   PROMOTION_CONFLICT: {
     status: 409,

@@ -1,6 +1,7 @@
 /**
- * Spreads the latest promotion among the datacenters. Two leaders exchange what they know in one call, so a datacenter
- * that was away, and an old primary that returns, learn of a promotion from whichever member they reach first.
+ * Propagates the latest promotion between datacenters. In one RPC, two leaders send each other the latest promotion
+ * that they have. A datacenter that was unreachable, including the old primary, therefore learns of a promotion from
+ * the first member that it reaches.
  */
 import { type Logger, messageOf } from '#base'
 import { activeMembers } from '#ca'
@@ -17,7 +18,7 @@ import { callDatacenter, reasonOf } from './calls.ts'
 import { malformation, missingAuthorization, noticeOf, supersedes } from './notice.ts'
 
 const RETRY_MS = 1_000
-/** How often an exchange is repeated, in case the other datacenter has restored a snapshot or learned something. */
+/** How often an exchange is repeated, in case the peer has restored a snapshot or received a newer promotion. */
 const REPEAT_MS = 30_000
 
 export function adoptionContext({ datacenter, endpoints, dependencies }: TrustCore): AdoptionContext {
@@ -64,8 +65,9 @@ export class PromotionExchange {
   /**
    * Accepts a promotion if it is newer and genuine.
    *
-   * @param isReply - whether this datacenter has made the call. A reply of the primary needs no signature, like
-   *   everything else that is replicated from the primary. That lets a datacenter follow which lacks the token.
+   * @param isReply - whether the promotion arrived in a response to this datacenter's call. A response from the current
+   *   primary is trusted without a signature check, like all replicated data. This lets a datacenter accept the
+   *   promotion even if it has no replica of the signing token.
    * @returns why a newer promotion was refused
    */
   async #consider(notice: PromotionNotice, sender: string, isReply: boolean): Promise<string | undefined> {
@@ -154,12 +156,15 @@ export class PromotionExchange {
     run()
   }
 
-  /** Whether this datacenter could have missed a promotion that only a secondary can tell it of. */
+  /** Whether to poll all members for missed promotions: true if this datacenter is the primary or cannot reach it. */
   get #isCurious(): boolean {
     return this.#core.isPrimary || this.#reachability.path(this.#core.primary)?.reachable !== true
   }
 
-  /** The datacenters to exchange promotions with. While nothing happens, a secondary talks only to its primary. */
+  /**
+   * The datacenters to exchange promotions with. A secondary contacts only its primary, unless the primary is
+   * unreachable or there has been a promotion.
+   */
   #partners(): readonly string[] {
     const core = this.#core
     const trust = core.record()

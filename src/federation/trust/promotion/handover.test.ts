@@ -24,7 +24,7 @@ const Members = ['dc1', 'dc2'].map((Datacenter) =>
 const Notice = { Primary: 'dc2', Epoch: 1, Promotion: Promotion.of({ From: 'dc1', MemberID: 'dc2' }) }
 const CURRENT = ReplicaState.of({ Version: 1 })
 
-/** @param respond - the candidate, which is told whether the write fence is up */
+/** @param respond - simulates the candidate; its argument is whether global writes are blocked */
 async function primary(
   context: TestContext,
   respond: (isFenced: boolean) => ReplicaState | Promise<ReplicaState>,

@@ -2,8 +2,9 @@
  * The primary's side of a planned promotion: stops global writes, waits until the candidate has replicated everything,
  * and steps down.
  *
- * Stepping down is one transaction in the primary's store, so a handover either happens or does not. Only the leader
- * that has raised the write fence can commit. Any other leader lowers a fence that it finds.
+ * Stepping down is one transaction in the primary's store, so a handover is atomic. The write fence is a stored marker
+ * that blocks global writes. Only the leader that set the fence can commit the handover. If leadership changes, the new
+ * leader removes the fence.
  */
 import { sleep, uuid } from '#base'
 import { activeMember, compareTrustVersions } from '#ca'
@@ -18,14 +19,14 @@ import { promotionError } from './errors.ts'
 import { adoptionContext } from './exchange.ts'
 import { malformation, missingAuthorization } from './notice.ts'
 
-/** How long the candidate gets to catch up: once before the write fence is raised, and once behind it. */
+/** Timeout for the candidate to catch up on replication. Applies twice: before and after global writes are blocked. */
 const CATCH_UP_MS = 5_000
 const RETRY_MS = 100
 
 export class Handover {
   readonly #core: TrustCore
   readonly #replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
-  /** Identifies the handover that this server is running, in the write fence. */
+  /** The ID of the handover that this server is running. The write fence stores the same ID. */
   #running: string | undefined
   readonly #lowerFence: () => void
 
@@ -64,21 +65,25 @@ export class Handover {
     const id = uuid(random)
     this.#running = id
     try {
-      // Writes stop only for a candidate that is known to keep up.
+      // Verify that the candidate's replication works before blocking writes.
       await this.#untilCaughtUp(candidate, async (replica) => compareTrustVersions(replica, begun) >= 0)
       await state.write((tx) => {
         this.#requireValid(tx, notice)
         tx.putTrustSecret(WRITE_FENCE, id)
       })
       await this.#untilCaughtUp(candidate, (replica) => this.#stepDown(notice, id, replica))
-      log.info('handed the role of the primary over', { primary: candidate, epoch: notice.Epoch })
+      log.info('handed over the primary role', { primary: candidate, epoch: notice.Epoch })
     } finally {
       this.#running = undefined
       await this.#lowerAbandonedFence().catch(this.#lowerFence)
     }
   }
 
-  /** @returns the trust record @throws PROMOTION_INVALID, PROMOTION_UNAUTHORIZED, PROMOTION_CONFLICT */
+  /**
+   * Validates a promotion request and its signature.
+   * @returns the trust record
+   * @throws PROMOTION_INVALID, PROMOTION_UNAUTHORIZED, PROMOTION_CONFLICT
+   */
   #requireValid(tx: ReadTx, notice: PromotionNotice) {
     const { datacenter, endpoints, dependencies } = this.#core
     const { From, MemberID, PrimaryLost } = notice.Promotion
@@ -95,7 +100,10 @@ export class Handover {
     return trust
   }
 
-  /** Makes the candidate replicate until `accept` takes its replica. @throws PROMOTION_LAGS, PROMOTION_NO_TOKENS */
+  /**
+   * Triggers replication in the candidate until it has no lag and `accept` returns true.
+   * @throws PROMOTION_LAGS, PROMOTION_NO_TOKENS
+   */
   async #untilCaughtUp(candidate: string, accept: (replica: ReplicaState) => Promise<boolean>): Promise<void> {
     const { clock } = this.#core.dependencies
     const deadlineMs = clock.nowMs() + CATCH_UP_MS
@@ -114,7 +122,10 @@ export class Handover {
     }
   }
 
-  /** @returns false if the candidate lacks the latest trust record, which the write fence does not freeze */
+  /**
+   * Commits the handover.
+   * @returns false if the candidate lacks the latest trust record, which can change even while writes are fenced
+   */
   async #stepDown(notice: PromotionNotice, id: string, replica: ReplicaState): Promise<boolean> {
     const { value } = await this.#core.dependencies.state.write((tx) => {
       const trust = this.#requireValid(tx, notice)
@@ -142,7 +153,7 @@ export class Handover {
 }
 
 /**
- * Refuses a promotion that a member could not follow.
+ * Rejects a promotion if any member runs Consul or an older release, and so could not switch to the new primary.
  *
  * @param isExcused - whether a member may be ignored
  * @throws PROMOTION_UNSUPPORTED

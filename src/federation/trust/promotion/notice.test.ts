@@ -1,5 +1,5 @@
 /**
- * Which promotions a datacenter accepts, and how it orders them and compares replicas.
+ * Tests the validation and ordering of promotions, and the comparison of replicas.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

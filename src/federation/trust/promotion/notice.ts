@@ -1,10 +1,10 @@
 /**
  * Signs, verifies and orders promotions. Pure.
  *
- * A datacenter cannot ask a lost primary whether a promotion is genuine, and must not take a secondary's word for it.
- * So the operator's global token signs the promotion, and each datacenter verifies the signature with its own replica
- * of that token. The signature covers the cluster ID, the candidate's member ID and the epoch, so it is valid in one
- * federation, for one membership, and only until the next promotion.
+ * A datacenter cannot ask a lost primary whether a promotion is genuine, and must not trust a secondary's unproven
+ * claim. So the operator's global token signs the promotion, and each datacenter verifies the signature with its own
+ * replica of that token. The signature covers the cluster ID, the candidate's member ID and the epoch, so it is valid
+ * in one federation, for one membership, and only until the next promotion.
  */
 import { AuthorizerCache, isExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
 import { activeMember, isFormerMember } from '#ca'
@@ -23,7 +23,7 @@ export interface Verifier {
   readonly wallMs: number
 }
 
-/** Returns the promotion that made the record's primary the primary, or null if there was none. */
+/** Returns the latest promotion in the trust record, or null if there has been none. */
 export function noticeOf(trust: FederationTrust | undefined): PromotionNotice | null {
   return trust?.Promotion ? { Primary: trust.Primary, Epoch: trust.Epoch, Promotion: trust.Promotion } : null
 }
@@ -47,19 +47,20 @@ function signedPart(tx: ReadTx, { Primary, Epoch, Promotion }: PromotionNotice):
   )
 }
 
-/** @param secret - the secret of the token that `notice` names */
+/** Signs a promotion with an ACL token. @param secret - the SecretID of the token in `notice.Promotion.AccessorID` */
 export function signNotice(tx: ReadTx, notice: PromotionNotice, secret: string): PromotionNotice {
   const Signature = signWithToken(secret, 'promotion', signedPart(tx, notice))
   return { ...notice, Promotion: { ...notice.Promotion, Signature } }
 }
 
-/** Returns why this datacenter must not accept a promotion from anyone, or undefined if the promotion is well-formed. */
+/** Validates a promotion's fields, but not its signature. Returns why it is invalid, or undefined if it is valid. */
 export function malformation(trust: FederationTrust, { Primary, Epoch, Promotion }: PromotionNotice) {
   const { From, AccessorID, MemberID, Signature } = Promotion
   const isShort = [AccessorID, MemberID, Signature].every(({ length }) => length <= MAX_FIELD_LENGTH)
   if (!isDatacenterName(Primary) || !isDatacenterName(From) || From === Primary || !isShort) return 'it is malformed'
   if (Epoch > trust.Epoch + MAX_EPOCH_STEP) return `its epoch is more than ${MAX_EPOCH_STEP} ahead`
-  // A datacenter that was away may not know a member that joined since, but it never forgets that a membership ended.
+  // Reject the member ID of a former member. Allow an unknown ID, because that member may have joined while this
+  // datacenter was unreachable.
   const named = trust.Members?.find(({ ID }) => ID === MemberID)
   if (named && named !== activeMember(trust, Primary)) return `"${Primary}" is no longer a member of the federation`
   return undefined
@@ -68,7 +69,7 @@ export function malformation(trust: FederationTrust, { Primary, Epoch, Promotion
 /** Returns why a promotion is not authorized, or undefined if it is. */
 export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl, wallMs }: Verifier) {
   const trust = tx.federationTrust()
-  // Without ACLs there are no operators to tell apart, and every member may already change everything.
+  // Without ACLs there is no token to verify, and every member can already change everything, so membership is enough.
   if (!acl.enabled) {
     const isMember = activeMember(trust, notice.Primary)?.ID === notice.Promotion.MemberID
     return isMember ? undefined : `"${notice.Primary}" is not a member of the federation`
@@ -79,9 +80,11 @@ export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl,
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
-  // An evicted datacenter may still have a token, and can make up a member ID that malformation() does not know.
+  // Also check by name: an evicted datacenter may still have a token, and could pass malformation() with an invented
+  // member ID.
   if (isFormerMember(trust, notice.Primary)) return `"${notice.Primary}" is no longer a member of the federation`
-  // The permissions in the primary count, because a secondary may write policies that apply to itself.
+  // Evaluate the token's permissions as they apply in the primary, because a secondary may write policies that apply to
+  // itself.
   const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, trust?.Primary ?? '')
   const allows = new AuthorizerCache(acl).of(policies)
   const isOperator = allows.aclWrite() && allows.operatorWrite()

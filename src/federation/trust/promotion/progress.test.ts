@@ -1,5 +1,5 @@
 /**
- * What a restarted secondary still knows of the progress of its replication.
+ * Tests that a secondary's replication progress survives a restart.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,8 +1,8 @@
 /**
  * How far a secondary has replicated: for each type of record, a digest of the replica and the primary's index.
  *
- * The replicators keep their indexes in memory. The leader also stores them, because after the loss of the primary a
- * restarted secondary could not otherwise show whether its replica is older or newer than another secondary's.
+ * The replicators keep their indexes in memory. The leader also persists them. If the primary is lost, a restarted
+ * secondary needs them to determine whether its replica is newer than another secondary's.
  */
 import { createHash } from 'node:crypto'
 import { messageOf, type Timer } from '#base'
@@ -19,7 +19,7 @@ type Statuses = Readonly<Record<string, ReplicationStatus>>
 type Progress = Readonly<Record<string, ReplicaProgress>>
 
 interface StoredProgress {
-  /** Indexes are comparable only within an epoch. */
+  /** The trust record's epoch, which changes with the primary. Indexes from different epochs cannot be compared. */
   readonly Epoch: number
   readonly Types: Progress
 }
@@ -27,8 +27,8 @@ interface StoredProgress {
 const hashed = (id: string, hash: Uint8Array | null) => `${id} ${Buffer.from(hash ?? []).toString('hex')}`
 
 /**
- * One line for each record of a type. Federation states are not compared, because each datacenter publishes its own
- * state to the new primary.
+ * For each replicated type, returns the input of its digest: one line per record. Federation states are not compared,
+ * because each datacenter publishes its own state to the new primary.
  */
 const CONTENTS: Readonly<Record<string, (tx: ReadTx) => readonly string[]>> = {
   'config-entries': (tx) =>
@@ -48,7 +48,10 @@ function storedProgress(tx: ReadTx): Progress {
   return stored !== undefined && stored.Epoch === tx.federationTrust()?.Epoch ? stored.Types : {}
 }
 
-/** Returns the progress by type. A stored index counts only if the replica has not changed since it was stored. */
+/**
+ * Returns the replication index and digest of each record type. A stored index is used only if the replica has not
+ * changed since it was stored.
+ */
 export function progressOf(tx: ReadTx, statuses: Statuses): Progress {
   const stored = storedProgress(tx)
   const entries = Object.entries(statuses).flatMap(([type, { index }]) => {
@@ -71,7 +74,7 @@ export function storeProgress(core: TrustCore, statuses: () => Statuses, signal:
   const store = async () => {
     const { value, watch } = state.read((tx) => {
       const Epoch = tx.federationTrust()?.Epoch
-      // With a primary that keeps no trust record, there are no promotions.
+      // Only promotions need the stored progress, and they are impossible without a trust record.
       if (Epoch === undefined) return undefined
       return { Epoch, Types: progressOf(tx, statuses()), before: storedProgress(tx) }
     })

@@ -1,8 +1,9 @@
 /**
- * `Federation.Promote`: signs a promotion with the operator's token, and sees it through.
+ * `Federation.Promote`: signs a promotion with the operator's token, and carries it out.
  *
  * The server that receives the request does the work, because only that server has the token's secret. The candidate
- * gets the signature last, when nothing can refuse the promotion any more, so a refusal leaves nothing to replay.
+ * (the future primary) receives the signed promotion only after all checks have passed, so it cannot replay a rejected
+ * promotion.
  */
 import { messageOf } from '#base'
 import { activeMember, activeMembers } from '#ca'
@@ -26,7 +27,7 @@ import { type Handover, requireSupportedMembers } from './handover.ts'
 import { missingAuthorization, noticeOf, signNotice } from './notice.ts'
 import { lagBehind } from './replica-state.ts'
 
-/** Longer than a handover can take. */
+/** Timeout of the Federation.Handover RPC. Must exceed the longest possible handover. */
 const HANDOVER_TIMEOUT_MS = 25_000
 
 export interface PromoteParts {
@@ -68,7 +69,7 @@ async function promote(parts: PromoteParts, context: CallContext, args: PromoteR
   return announce(parts, notice, trust.Primary)
 }
 
-/** @throws PROMOTION_UNAUTHORIZED */
+/** Builds the promotion and signs it with the operator's token. @throws PROMOTION_UNAUTHORIZED */
 function signedNotice(
   { state, acl, clock, permissions }: CallContext,
   { Primary: From, Epoch }: FederationTrust,
@@ -82,11 +83,11 @@ function signedNotice(
   if (!acl.enabled) return unsigned
   return state.read((tx) => {
     const notice = signNotice(tx, unsigned, Token)
-    // A secondary that does not replicate tokens leaves the check to the others.
+    // Skip the check if the token has no local replica. The other datacenters still verify the signature.
     const token = tx.aclTokens.get(AccessorID)
     const reason = token && missingAuthorization(tx, notice, { acl, wallMs })
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
-    // The lost primary verifies the signature when it returns, and nobody knows when that is.
+    // Reject a token that expires: the lost primary must be able to verify the signature whenever it comes back.
     if (PrimaryLost && !Force && token?.ExpirationTime) {
       const reason = `the token expires, and "${From}" would remain a primary if it returned after that: use a token that does not expire, or add -force`
       throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
@@ -143,14 +144,18 @@ async function requireReplaceable(parts: PromoteParts, trust: FederationTrust, c
   }
 }
 
-/** Tells the new primary, and then all other members. The leaders keep telling those that cannot be reached now. */
+/**
+ * Sends the promotion to the new primary, then to all other members. Unreachable members receive it later through the
+ * periodic exchange (exchange.ts).
+ */
 async function announce(parts: PromoteParts, notice: PromotionNotice | null, From: string): Promise<PromoteReply> {
   const { core, exchange } = parts
   const trust = core.requireRecord()
   const { Primary, Epoch } = notice ?? trust
   /**
-   * Tries twice, because an exchange can be repeated, and the promotion may already have taken effect.
-   * @returns why the datacenter follows another primary
+   * Sends the promotion to one datacenter. Retries once: the call is idempotent, and a failed attempt may have taken
+   * effect.
+   * @returns why the datacenter did not switch to the new primary, or undefined if it did
    */
   const tell = async (datacenter: string): Promise<string | undefined> => {
     const { Notice, Refusal } = await exchange.with(datacenter, notice).catch(() => exchange.with(datacenter, notice))

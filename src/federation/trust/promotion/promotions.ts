@@ -1,5 +1,6 @@
 /**
- * Registers the operations and leader tasks of `hanse federation promote`, and keeps a primary ready to be replaced.
+ * Registers the operations and leader tasks of `hanse federation promote`, including the task that prepares a primary's
+ * credential for a later demotion.
  */
 import { credentialHash } from '#base'
 import { activeMember, activeMembers, withMember } from '#ca'
@@ -34,7 +35,10 @@ export function addPromotion(core: TrustCore, sources: ReplicaSources & { readon
   core.addReconciler('secondary', 'delete the records of a former primary', () => dropPrimaryRecords(core))
 }
 
-/** Takes the record over if an operator has made this datacenter the primary by editing the configuration. */
+/**
+ * Records this datacenter as the primary in the trust record, overriding the last promotion, if an operator has made
+ * this datacenter the primary by editing the configuration.
+ */
 async function overrulePromotion({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const isOverruled = (tx: ReadTx) => {
     const trust = tx.federationTrust()
@@ -46,8 +50,8 @@ async function overrulePromotion({ datacenter, dependencies: { state } }: TrustC
 }
 
 /**
- * Gives a primary the credential that it needs as a secondary. A lost primary cannot be given one when it is replaced,
- * and its certificate alone must not get it one later.
+ * Creates in advance the member credential that this primary will need if it is demoted. A primary that is replaced
+ * while it is down cannot receive a credential then, and its certificate alone must not be enough to obtain one later.
  */
 async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore): Promise<void> {
   const { state, random } = dependencies
@@ -73,7 +77,7 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
   })
 }
 
-/** A lost primary is back once it has reported as a secondary. */
+/** Clears the `Lost` flag of a former primary once it has sent a trust report as a secondary. */
 async function recordReturns(core: TrustCore): Promise<void> {
   for (const { Datacenter, Lost } of activeMembers(core.record())) {
     if (!Lost || core.reportOf(Datacenter) === undefined) continue
@@ -81,7 +85,10 @@ async function recordReturns(core: TrustCore): Promise<void> {
   }
 }
 
-/** Deletes one record per transaction, because there may be more than a transaction holds. */
+/**
+ * After a demotion, deletes the server CA keys, invitations and member reports. Uses one transaction per record,
+ * because they may not all fit in one.
+ */
 async function dropPrimaryRecords({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const isDemoted = (tx: ReadTx) => {
     const trust = tx.federationTrust()

@@ -10,7 +10,10 @@ import type { TrustCore } from '../trust-core.ts'
 import { responds } from './calls.ts'
 import { progressOf } from './progress.ts'
 
-/** Replication may notice the loss of the primary this much earlier than the last response to another call arrives. */
+/**
+ * Replication failures that began at most this long before the primary's last response are attributed to the primary's
+ * outage, not to broken replication.
+ */
 const SAME_OUTAGE_MS = 3_000
 
 export interface ReplicaSources {
@@ -18,7 +21,7 @@ export interface ReplicaSources {
   readonly reachability: Pick<Reachability, 'path'>
 }
 
-/** Returns what this secondary knows to be missing from its replica, or '' if it knows of nothing. */
+/** Returns why this secondary's replica is known to be incomplete, or '' if there is no known problem. */
 function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources): string {
   const { state, clock } = core.dependencies
   const followed = state.read((tx) => tx.followedPrimary()).value
@@ -75,8 +78,8 @@ export function replicaStateOperation(
 }
 
 /**
- * Returns what a candidate may lack of another secondary's replica, or undefined if it lacks nothing. Indexes order
- * two different replicas. Without both indexes, the candidate cannot show that its replica is the newer one.
+ * Returns why the promotion candidate's replica may be older than another secondary's, or undefined if it is not.
+ * Replicas that differ are compared by replication index. If either index is unknown, the candidate is assumed to lag.
  */
 export function lagBehind(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
   if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of members`
@@ -84,7 +87,8 @@ export function lagBehind(candidate: ReplicaState, other: ReplicaState, name: st
     const theirs = other.Types?.[type]
     if (theirs === undefined || theirs.Digest === ours.Digest) continue
     if (theirs.Index === 0 || ours.Index === 0) return `"${name}" has different ${type}, which may be newer`
-    if (theirs.Index > ours.Index) return `"${name}" has ${type} up to index ${theirs.Index}, and it has ${ours.Index}`
+    if (theirs.Index > ours.Index)
+      return `"${name}" has ${type} up to index ${theirs.Index}, but the candidate only up to ${ours.Index}`
   }
   return undefined
 }

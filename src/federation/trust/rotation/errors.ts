@@ -22,7 +22,7 @@ export const rotationError = errorTable({
   ROTATION_THROUGH_MEMBER: {
     status: 403,
     message: () =>
-      'Cannot replace the management token through an invited datacenter, which must not learn the new one',
+      'Cannot replace the management token through an invited datacenter, which must not learn the new token',
     hint: () => 'point -http-addr at a server in the primary',
   },
   ROTATION_SECRET_INVALID: {

@@ -3,7 +3,7 @@
  *
  * The WAN pool shares its key with the LAN pools of the primary and of members that joined with the federation secret,
  * because their servers start both pools from one `encrypt` setting. An invited member gets a LAN key of its own. All
- * keys are derived from a seed that only the primary's store has, and only until the rotation ends.
+ * keys are derived from one seed, which is stored only in the primary and deleted when the rotation ends.
  */
 import { createHmac } from 'node:crypto'
 import { messageOf } from '#base'
@@ -18,7 +18,7 @@ import { createKeyringToken, deleteKeyringToken, hasKeyringToken } from './keyri
 import { advancePoolKey, type KeyStage, type PoolKeyring } from './pool-key.ts'
 import { waitingForRecord } from './settled.ts'
 
-/** The names of the trust secrets. The seed's name ends with the ID of its rotation. */
+/** Key prefix in the `trustSecrets` table for the rotation's ACL token and its seed (`seed/<rotation ID>`). */
 const SECRETS = 'gossip-rotation/'
 const TOKEN_SECRET = `${SECRETS}token`
 const SEED_BYTES = 32
@@ -71,7 +71,10 @@ async function advance(core: TrustCore, run: RotationRun, stage: KeyStage): Prom
   return waits.flat()
 }
 
-/** A keyring operation reaches only live nodes, and a server that misses the new key could never rejoin. */
+/**
+ * Returns the datacenters that block a key change, because a server is unreachable or a former member is still in the
+ * WAN pool. A keyring operation reaches only live nodes, and a server that misses the new key could never rejoin.
+ */
 function waitingForPools(core: TrustCore): readonly RotationWait[] {
   const { router } = core.dependencies
   const trust = core.record()
@@ -102,7 +105,7 @@ async function materialOf(core: TrustCore, id: string): Promise<{ readonly seed:
   const { value } = await state.write((tx) => {
     let seed = tx.trustSecrets.get(name)
     if (seed === undefined) {
-      // Whatever a superseded rotation has left may be stolen.
+      // Delete the seed and token of a superseded rotation, because they may have been compromised.
       for (const { Name } of tx.trustSecrets.withPrefix(SECRETS)) tx.deleteTrustSecret(Name)
       seed = random.bytes(SEED_BYTES).toString('base64')
       tx.putTrustSecret(name, seed)

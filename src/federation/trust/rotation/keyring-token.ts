@@ -1,6 +1,6 @@
 /**
- * The ACL token with which the primary changes the gossip keys of other datacenters. Consul datacenters accept nothing
- * but a global token for that. The token has only keyring:write, and exists only during a rotation.
+ * The ACL token with which the primary changes the gossip keys of other datacenters. Consul datacenters require a
+ * global token for this operation. The token has only keyring:write, and exists only during a rotation.
  */
 import { policyHash, timeText, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'

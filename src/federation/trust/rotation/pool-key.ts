@@ -1,7 +1,7 @@
 /**
- * Brings the keyring of one gossip pool to a stage of a rotation.
+ * Advances one gossip pool's keyring to a rotation stage: the new key is `installed`, `primary`, or the `only` key.
  *
- * Each stage includes the earlier ones, and starts from what the pool reports. So a node that has joined in the
+ * Each stage includes the earlier ones, and first lists the pool's current keys. So a node that has joined in the
  * meantime, or that lost a change in a crash, gets the new key before any other node encrypts with that key.
  */
 import type { KeyringResponse } from '#codec'
@@ -12,10 +12,13 @@ export type PoolResult = Pick<KeyringResponse, 'Keys' | 'PrimaryKeys' | 'NumNode
 export type PoolKeyring = (operation: KeyringOperation, key: string) => Promise<PoolResult>
 export type KeyStage = 'installed' | 'primary' | 'only'
 
-/** A remote pool decides how many keys it lists, so each attempt removes only a few. */
+/** Maximum number of keys removed per attempt. Bounds the work, because a remote pool can list any number of keys. */
 const MAX_REMOVALS = 8
 
-/** @returns why the pool has not reached the stage yet, or undefined once it has */
+/**
+ * Installs, activates or removes gossip keys as the stage requires.
+ * @returns why the pool has not reached the stage yet, or undefined once it has
+ */
 export async function advancePoolKey(pool: PoolKeyring, key: string, stage: KeyStage): Promise<string | undefined> {
   const listed = await pool('list', '')
   if (isUnencrypted(listed)) return undefined
@@ -34,7 +37,10 @@ export async function advancePoolKey(pool: PoolKeyring, key: string, stage: KeyS
   return others.length > MAX_REMOVALS ? 'more old keys have to be removed' : undefined
 }
 
-/** Whether every node has responded that it has no keyring. Encryption cannot be turned on at runtime. */
+/**
+ * Whether every node has responded that it has no keyring. Such a pool is skipped, because encryption cannot be enabled
+ * at runtime.
+ */
 function isUnencrypted({ Keys, Messages, NumNodes }: PoolResult): boolean {
   const refusals = Object.values(Messages ?? {}).filter((text) => text.includes('encryption not enabled'))
   return Object.keys(Keys ?? {}).length === 0 && NumNodes > 0 && refusals.length >= NumNodes

@@ -1,15 +1,15 @@
 /**
  * Pauses a rotation for the members whose servers have just left gossip. Pure.
  *
- * Servers also leave for an upgrade, or on every restart with `leave_on_terminate`. The steps do not wait for an absent
- * member and take only seconds, so they would lock that member out.
+ * Servers that leave may only be restarting, for an upgrade or with `leave_on_terminate`. Rotation steps skip absent
+ * members and take only seconds, so without this pause a restarting member would miss the new keys and be locked out.
  */
 import { activeMembers } from '#ca'
 import type { FederationTrust, RotationWait } from '#codec'
 
 export const RESTART_GRACE_MS = 15 * 60_000
 
-/** Returns the members that may be restarting. A rotation of stolen material does not wait for them. */
+/** Returns the members that may be restarting. Always empty in a `-compromised` rotation, which must not wait. */
 export function waitingForRestarts(trust: FederationTrust | undefined, wallMs: number): readonly RotationWait[] {
   if (trust?.Rotation?.Compromised) return []
   return activeMembers(trust).flatMap(({ Datacenter, Absent, AbsentSince, Lost }) => {

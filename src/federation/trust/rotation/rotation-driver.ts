@@ -14,7 +14,10 @@ import { type CurrentStep, currentStep, type RotationTarget, runningRotation, wi
 const RETRY_MS = 1_000
 /** The shortest time between two runs of a waiting step, so that a stream of reports cannot keep the leader busy. */
 const MIN_INTERVAL_MS = 50
-/** How often a reason is rewritten if only a duration in it has changed. Each write is replicated, and printed. */
+/**
+ * Minimum interval between updates of a step's `WaitingFor` text when only a duration in the text has changed. Each
+ * update is replicated to all datacenters and printed by the CLI.
+ */
 const REFRESH_MS = 60_000
 const MAX_WAITS = 64
 const MAX_REASON_LENGTH = 400
@@ -44,12 +47,15 @@ export class RotationDriver {
     this.#registered.set(target, rotation)
   }
 
-  /** Returns undefined if this server cannot rotate the target. */
+  /** Returns the rotation steps registered for a target, or undefined if this server does not support the target. */
   rotationOf(target: string): StagedRotation | undefined {
     return this.#registered.get(target)
   }
 
-  /** Runs until the signal aborts. It is idle unless the trust record names this datacenter as the primary. */
+  /**
+   * Drives rotations until the signal aborts. Does nothing unless the trust record lists this datacenter as the
+   * primary.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { state, clock, log } = this.#dependencies
     const pause = new Pause(clock)
@@ -57,7 +63,7 @@ export class RotationDriver {
       const { value: rotation, watch } = state.read((tx) => {
         const trust = tx.federationTrust()
         const running = trust?.Primary === state.datacenter ? runningRotation(trust) : undefined
-        // Most steps wait for a report.
+        // Read the member reports only to add them to the watch, because most steps wait for a report.
         if (running) tx.memberReports.all()
         return running
       })
@@ -100,7 +106,8 @@ export class RotationDriver {
     if (staged === undefined || step.stage === undefined) {
       return [{ Datacenter, Reason: `its leader cannot run the step "${step.name}"` }]
     }
-    // A pod that starts from an outdated Secret needs the old material, so the Secrets are updated before it goes.
+    // Wait for the Kubernetes Secrets to be updated before retiring the old material, which a pod that starts from an
+    // outdated Secret still needs.
     const secrets = () => (step.stage === 'retire' ? unsettled() : [])
     const obstacles = () => [
       ...waitingForRestarts(state.read((tx) => tx.federationTrust()).value, clock.wallMs()),
@@ -128,8 +135,8 @@ export class RotationDriver {
     await state.write((tx) => {
       const trust = tx.federationTrust()
       const stored = this.#sameStep(tx, rotation)
-      // The version stays the same. Otherwise a step that waits for members to apply the latest version would raise
-      // that version each time that one of them had caught up.
+      // Do not increment the version. A step may be waiting for members to apply the latest version, and each progress
+      // update would make them all outdated again.
       if (trust && stored) tx.putFederationTrust({ ...trust, Rotation: { ...stored, WaitingFor } })
     })
   }

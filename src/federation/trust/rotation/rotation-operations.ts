@@ -30,7 +30,7 @@ export function rotationOperations(
     const { Rotation } = inputs.trust
     return RotationStatus.of({ Rotation, Remaining: Rotation ? remainingAfter(Rotation, inputs) : [] })
   }
-  // The leader has every step that it has completed, so progress never appears to go back.
+  // Serve both RPCs on the leader, which sees all completed steps, so that reported progress never goes backwards.
   const shared = {
     reply: RotationStatus,
     scope: 'primary',
@@ -47,7 +47,7 @@ export function rotationOperations(
       async run(context, args) {
         const inputs = inputsOf(context)
         if (args.Target === '') return statusOf(inputs)
-        // The plan names tokens.
+        // The plan of a `-compromised` rotation lists ACL tokens, so it also requires acl:read.
         if (args.Compromised) context.permissions.need(context.permissions.allows.aclRead(), 'acl:read')
         return { ...statusOf(inputs), Plan: planFor(context, args, inputs) }
       },
@@ -74,14 +74,17 @@ export function rotationOperations(
   }
 }
 
-/** @throws ROTATION_TARGET_UNKNOWN, ROTATION_THROUGH_MEMBER */
+/** Plans a rotation for this caller. @throws ROTATION_TARGET_UNKNOWN, ROTATION_THROUGH_MEMBER */
 function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: PlanInputs): RotationPlan {
   const plan = planRotation(choice, inputs)
   if (plan.ReplacesManagementToken && permissions.withholdsSecrets) throw rotationError('ROTATION_THROUGH_MEMBER', {})
   return plan
 }
 
-/** @throws ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID */
+/**
+ * Validates a rotation request against its plan.
+ * @throws ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID
+ */
 function checkRequest(args: RotateRequest, plan: RotationPlan): void {
   if (plan.PreventedBy?.length) {
     const obstacles = plan.PreventedBy.map(
@@ -100,7 +103,7 @@ function checkRequest(args: RotateRequest, plan: RotationPlan): void {
   }
 }
 
-/** @throws ROTATION_SECRET_INVALID */
+/** Starts or queues the requested rotation in the trust record. @throws ROTATION_SECRET_INVALID */
 function record(
   tx: WriteTx,
   args: RotateRequest,

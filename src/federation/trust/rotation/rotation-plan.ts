@@ -1,5 +1,5 @@
 /**
- * Decides what an operator's request to rotate does, and what the operator has to do afterwards. Pure.
+ * Plans a requested rotation: its targets and steps, and the manual follow-up tasks for the operator. Pure.
  */
 import { createHash } from 'node:crypto'
 import { formatHostPort } from '#base'
@@ -30,7 +30,8 @@ export interface RotationChoice {
 }
 
 /**
- * Returns the targets that a request covers. Stolen material covers everything that its holder could fetch.
+ * Returns the targets that a request covers. With `-compromised`, this includes every secret that an attacker could
+ * obtain with the compromised one.
  *
  * @throws ROTATION_TARGET_UNKNOWN
  */
@@ -46,7 +47,8 @@ export function coveredTargets({ Target, Compromised }: RotationChoice, acls: bo
 }
 
 /**
- * Returns the change that a request makes, or undefined if the rotation in progress already does what was asked.
+ * Returns the targets to start or queue for a request, or undefined if the rotation in progress already does what was
+ * asked.
  *
  * @throws ROTATION_TARGET_UNKNOWN
  */
@@ -62,7 +64,8 @@ export function changeFor(
     targets.every((target) => running?.Targets?.includes(target)) &&
     targets.some((target) => unfinished.includes(target))
   if (compromised) {
-    // An attacker can start a rotation too, and would then hold its management token. So tokens are always replaced.
+    // Always start over if tokens are included. An attacker may have started the running rotation, and would then have
+    // its new management token.
     const isSame = isCovered && running?.Compromised === true && !targets.includes('tokens')
     return isSame ? undefined : { targets, compromised }
   }
@@ -70,7 +73,7 @@ export function changeFor(
   return isCovered || missing.length === 0 ? undefined : { targets: missing, compromised }
 }
 
-/** @throws ROTATION_TARGET_UNKNOWN */
+/** Returns a preview of the requested rotation, without changing anything. @throws ROTATION_TARGET_UNKNOWN */
 export function planRotation(choice: RotationChoice, inputs: PlanInputs): RotationPlan {
   const { trust, outlookOf } = inputs
   const change = changeFor(choice, inputs)

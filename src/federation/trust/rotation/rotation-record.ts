@@ -7,9 +7,9 @@
 import { type FederationTrust, Rotation, ZERO_TIME } from '#codec'
 
 /**
- * The kinds of trust material, in the order of their rotation. Each kind guards the ones after it: a stolen token can
- * fetch a snapshot with the keys of both CAs, and a forged server certificate can join the WAN pool and receive its key.
- * "tokens" are the ACL tokens that a stolen replication token could read.
+ * The kinds of trust material, in the order of their rotation. Earlier kinds give access to later ones: a stolen token
+ * can fetch a snapshot with the keys of both CAs, and a forged server certificate can join the WAN pool and receive its
+ * key. "tokens" are the ACL tokens that a stolen replication token could read.
  */
 export const ROTATION_TARGETS = ['tokens', 'replication', 'server-ca', 'mesh-root', 'gossip'] as const
 export type RotationTarget = (typeof ROTATION_TARGETS)[number]
@@ -28,8 +28,8 @@ export interface RotationRequest {
    */
   readonly supersede?: boolean
   /**
-   * Whether all new material is in use before any old material is withdrawn. After the loss of a primary, `retire` waits
-   * for that datacenter, and must not hold up the next target.
+   * Whether to move all `retire` steps to the end. Used after a promotion: `retire` waits for a lost primary, and would
+   * otherwise block the remaining targets.
    */
   readonly retireLast?: boolean
 }
@@ -37,11 +37,11 @@ export interface RotationRequest {
 /** The step that the primary has to run next. */
 export interface CurrentStep {
   readonly name: string
-  /** A name that a later release may have written, so not necessarily a RotationTarget. */
+  /** The step's target. Not typed as RotationTarget, because a newer release may have stored an unknown target. */
   readonly target: string
   /** Undefined if a later release has written a stage that this release does not know. */
   readonly stage: (typeof STAGES)[number] | undefined
-  /** Identifies the new material. It differs each time that a rotation comes back to a target. */
+  /** Identifies the new material. If a rotation includes a target more than once, each occurrence gets a new ID. */
   readonly materialId: string
 }
 
@@ -87,7 +87,8 @@ export function withRotation(trust: FederationTrust, request: RotationRequest): 
 
 function withQueuedTargets(rotation: Rotation, targets: readonly RotationTarget[]): Rotation {
   const steps = rotation.Steps ?? []
-  // The step at `Done` may be running, so only the steps after it are sure to generate their material later.
+  // Skip a target only if it is already queued after the current step. The current step (index `Done`) may have
+  // generated its keys before this request.
   const later = steps.slice(rotation.Done + 1)
   const added = targets.filter((target) => !later.includes(`${target}:${STAGES[0]}`))
   return {

@@ -1,6 +1,6 @@
 /**
- * Tells a rotation which members lag behind the trust record. Consul and earlier releases never report, so they are
- * left out: each target decides for itself whether it can work with them.
+ * Finds the members that a rotation must wait for because they have not applied the latest trust record. Consul and
+ * older Hanse releases send no reports and are ignored here: each rotation target handles them separately.
  */
 import type { RotationWait } from '#codec'
 import type { TrustCore } from '../trust-core.ts'

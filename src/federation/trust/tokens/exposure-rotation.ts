@@ -1,5 +1,6 @@
 /**
- * The first part of `rotate -compromised`: revokes the tokens that a stolen replication token could read or plant.
+ * The first part of `rotate -compromised`: revokes the tokens that an attacker with a stolen replication token could
+ * have read or created.
  */
 import { managementToken, timeText } from '#acl'
 import { uuid } from '#base'
@@ -12,7 +13,7 @@ import { issueTokens } from './replication-tokens.ts'
 import { applyExposure } from './token-delivery.ts'
 
 const DESCRIPTION = 'Management token from hanse federation rotate -compromised'
-/** How many tokens a plan names. */
+/** Maximum number of tokens listed individually in a rotation plan. */
 const MAX_NAMED_TOKENS = 20
 
 const REMAINING = [
@@ -49,8 +50,9 @@ export function exposureRotation(core: TrustCore, distribution: TokenDistributio
         remaining: REMAINING,
       }
     },
-    // While one old token with acl:write is valid, the thief can read every new token. So the cutoff makes them all
-    // invalid in the transaction that creates the new ones. Those that do not fit in it are deleted by the next step.
+    // As long as any old token with acl:write is valid, the attacker can read the new tokens. So the transaction that
+    // creates the new tokens also records a cutoff, which invalidates all older privileged tokens. It deletes as many
+    // of them as fit, and the next step deletes the rest.
     begin(tx, { id, managementSecret: secret }) {
       if (secret === '') return
       const exposed = tx.aclTokens.all().filter(privilegeTest(tx)).slice(0, TOKENS_PER_COMMIT)
@@ -64,7 +66,8 @@ export function exposureRotation(core: TrustCore, distribution: TokenDistributio
       markExposure(tx, exposure, { inPrimary: true })
       tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure }))
     },
-    // The members that joined with the federation secret cannot replicate until they have their new tokens.
+    // Deliver the new replication tokens now: members that joined with the federation secret cannot replicate without
+    // them.
     async distribute(run) {
       await applyExposure(core, core.record())
       return distribution.advance(run)

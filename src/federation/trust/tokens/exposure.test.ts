@@ -1,5 +1,5 @@
 /**
- * Which of a datacenter's tokens a compromise revokes, and which it leaves to the operator.
+ * Tests which tokens `rotate -compromised` revokes, and which it leaves to the operator.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync, randomUUID } from 'node:crypto'

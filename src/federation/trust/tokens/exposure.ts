@@ -1,9 +1,11 @@
 /**
- * Finds and revokes the tokens that the thief of a replication token could have read or planted.
+ * Finds and revokes the tokens that an attacker with a stolen replication token could have read or created. Such an
+ * incident is called an exposure.
  *
  * That is every token that existed when the operator ran `rotate -compromised`, in every datacenter. Privileged tokens
  * are revoked at once, because each of them can fetch the new secrets. Tokens from Kubernetes logins are deleted next,
- * because pods log in again by themselves. The other tokens and the auth methods are only listed: their users would fail.
+ * because pods log in again by themselves. The other tokens and the auth methods are only listed for the operator,
+ * because deleting them would break their clients.
  */
 import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID, tokenHash } from '#acl'
 import type { ACLAuthMethod, ACLToken, TokenExposure } from '#codec'
@@ -28,7 +30,7 @@ export const isManagementToken = ({ Policies }: ACLToken): boolean =>
 
 export function revokeToken(tx: WriteTx, token: ACLToken): void {
   if (token.AccessorID === ANONYMOUS_ACCESSOR) {
-    // The anonymous token cannot be deleted, so it loses its privileges.
+    // The anonymous token cannot be deleted, so remove its privileged policies and roles instead.
     const isPrivileged = privilegeTest(tx)
     const none = { Policies: null, Roles: null, TemplatedPolicies: null }
     const kept = {
@@ -89,13 +91,16 @@ export function revokedExposure(tx: ReadTx): string {
   return tx.trustSecrets.get(REVOKED) ?? ''
 }
 
-/** Records that what is left of an exposure stays as it is. */
+/** Records the operator's decision to retain the remaining possibly compromised tokens and auth methods. */
 export function keepExposed(tx: WriteTx, id: string): void {
   tx.putTrustSecret(REVOKED, id)
   clearExposure(tx)
 }
 
-/** Returns the exposed objects that still await an operator's decision. Global tokens are listed only in the primary. */
+/**
+ * Returns the possibly compromised tokens and auth methods that the operator has not yet deleted or approved. Global
+ * tokens are listed only in the primary.
+ */
 export function remainingExposed(
   tx: ReadTx,
   isPrimary: boolean,

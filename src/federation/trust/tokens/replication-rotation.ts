@@ -1,5 +1,5 @@
 /**
- * The rotation of what secondaries authenticate with: replication tokens and member credentials.
+ * Rotates the secrets with which secondaries authenticate to the primary: replication tokens and member credentials.
  *
  * The primary pushes replication tokens. A member with a credential replaces it when it renews its server certificate,
  * so the rotation only requests that renewal.
@@ -13,7 +13,7 @@ import { isManagementToken, revokeAll } from './exposure.ts'
 import { forgetOlderTokens, issuedToken, issueTokens, olderTokens, tokenMembers } from './replication-tokens.ts'
 import { deliverToken } from './token-delivery.ts'
 
-/** How long a member has to report a token before it is sent the token again. */
+/** A new token is sent again if the member has not reported using it within this time. */
 const REDELIVERY_MS = 3_000
 
 const hasCredential = (trust: FederationTrust, { Status, Datacenter, CredentialHashes }: FederationMember): boolean =>
@@ -83,7 +83,7 @@ export function replicationRotation(core: TrustCore, distribution: TokenDistribu
   return {
     outlook({ compromised }) {
       const { enabled } = core.endpoints.acl
-      // No rotation has this ID, so these are all replication tokens.
+      // "-" matches no rotation ID, so this returns every replication token.
       const tokens = enabled ? state.read((tx) => olderTokens(tx, '-')).value : []
       const kept = compromised ? [] : tokens.filter(isManagementToken)
       const isShared = `The federation secret has a revoked replication token. Before another datacenter joins with it, export it again with the token from GET /v1/federation/replication-token in "${core.datacenter}". On Kubernetes, the controller does that.`
@@ -109,7 +109,7 @@ export function replicationRotation(core: TrustCore, distribution: TokenDistribu
       // A datacenter may have joined with the old token since the last step.
       const waits = await renew(run)
       if (waits.length > 0 || !core.endpoints.acl.enabled) return waits
-      // Operators need their management token. With -compromised, it has been replaced already.
+      // Do not revoke management tokens, which operators need. With -compromised, an earlier step has replaced them.
       await revokeAll(state, (tx) => olderTokens(tx, run.id).filter((token) => !isManagementToken(token)))
       await state.write((tx) => forgetOlderTokens(tx, run.id))
       return []

@@ -15,10 +15,10 @@ import { isManagementToken } from './exposure.ts'
 /** The trust secrets `<ISSUED><rotation ID>/<datacenter>` and `<UNDELIVERED><datacenter>` hold accessor IDs. */
 const ISSUED = 'issued-replication-token/'
 const UNDELIVERED = 'undelivered-replication-token/'
-/** Stands for the federation secret in place of a datacenter's name. */
+/** Used instead of a datacenter name in the storage key of the federation secret's shared token. */
 const SHARED = '*'
 
-/** The name of the replication token's policy in the manual. */
+/** The policy name that the documentation recommends for a manually created replication token. */
 const MANUAL_POLICY_NAME = 'replication'
 /** The replication token's policy on Kubernetes. */
 const POLICY_NAME = 'acl-replication-token'
@@ -34,7 +34,7 @@ interface Sources {
   readonly random: Random
 }
 
-/** Returns the members that authenticate with a replication token. One that uses the anonymous token needs none. */
+/** Returns the members that authenticate with a replication token. Excludes members that use the anonymous token. */
 export function tokenMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
   return activeMembers(trust).filter(
     ({ Datacenter, JoinedBy, CredentialHashes, ReplicationAccessors }) =>
@@ -51,7 +51,7 @@ const tokensOf = (tx: ReadTx, accessors: Iterable<string>): readonly ACLToken[] 
 const valuesOf = (tx: ReadTx, prefix: string) =>
   tx.trustSecrets.withPrefix(prefix).map(({ SecretValue }) => SecretValue)
 
-/** Returns the replication tokens that the rotation with this ID has not issued. */
+/** Returns all replication tokens except those issued by the rotation with this ID. */
 export function olderTokens(tx: ReadTx, id: string): readonly ACLToken[] {
   const policies = [POLICY_NAME, MANUAL_POLICY_NAME].flatMap((name) => tx.aclPolicies.byName(name) ?? [])
   const linked = policies.filter(isPrivilegedPolicy).flatMap(({ ID }) => tx.aclTokens.ofPolicy(ID))
@@ -70,7 +70,10 @@ export function issuedToken(tx: ReadTx, id: string, datacenter: string): ACLToke
   return accessor === undefined ? undefined : tx.aclTokens.get(accessor)
 }
 
-/** Returns the links for a new token: those of the token that it replaces, but never a management token's. */
+/**
+ * Returns the policies and roles for a new replication token. They are copied from a replaced token, unless that is a
+ * management token. The fallback is the default replication policy.
+ */
 function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): Pick<ACLToken, 'Policies' | 'Roles'> {
   const isPrivileged = privilegeTest(tx)
   const model = replaced.find(
@@ -83,7 +86,7 @@ function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): P
   return { Policies: [{ ID: policy.ID, Name: policy.Name }], Roles: null }
 }
 
-/** Creates the tokens that the rotation with this ID still lacks. */
+/** Creates the new replication tokens for the rotation with this ID, skipping any that already exist. */
 export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources): void {
   const older = olderTokens(tx, id)
   const issue = (datacenter: string, Description: string, replaced: readonly ACLToken[]): ACLToken => {

@@ -1,7 +1,7 @@
 /**
- * Takes a new replication token from the primary to a member, through the member's mesh gateways.
+ * Pushes a new replication token from the primary to a member, through the member's mesh gateways.
  *
- * The member cannot fetch the token, because the thief of the old token could make the same request.
+ * The token is pushed rather than fetched, because an attacker with the old token could fetch it too.
  */
 import { aclError, isUuid } from '#acl'
 import { activeMember } from '#ca'
@@ -24,7 +24,7 @@ const METHOD = 'Federation.SetReplicationToken'
 const CHECK_TIMEOUT_MS = 10_000
 const DELIVERY_TIMEOUT_MS = 20_000
 
-/** Sends a member its token. @throws the router's errors, and the member's */
+/** Sends a member its new replication token. @throws routing errors, and errors returned by the member */
 export async function deliverToken(
   core: TrustCore,
   datacenter: string,
@@ -37,7 +37,10 @@ export async function deliverToken(
   await state.write((tx) => markDelivered(tx, datacenter, token))
 }
 
-/** Revokes the tokens of the exposure in a trust record, unless this datacenter has joined since. */
+/**
+ * Revokes possibly compromised tokens if the trust record shows a `rotate -compromised` that is not yet handled here. A
+ * datacenter that joined after that rotation began revokes nothing.
+ */
 export async function applyExposure(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
   const { state } = core.dependencies
   const exposure = trust?.TokenExposure
@@ -73,12 +76,16 @@ export function setReplicationTokenOperation(core: TrustCore): CallOperation<Rep
     async run({ state, signal }, { SecretID }) {
       const hasCredential = state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL)).value !== undefined
       if (core.isPrimary || hasCredential || !isUuid(SecretID)) {
-        throw aclError('PERMISSION_REFUSED', { reason: `"${core.datacenter}" has no use for this replication token` })
+        throw aclError('PERMISSION_REFUSED', {
+          reason: `"${core.datacenter}" needs no replication token, or the token is not a UUID`,
+        })
       }
-      // A certificate alone must not change anything, because the servers' CA key is part of the federation secret.
+      // Verify the token with the real primary before storing it. The caller's certificate is not proof enough, because
+      // the federation secret contains the server CA's key.
       await core.dependencies.identity.confirm(core.endpoints, signal() ?? new AbortController().signal)
       const trust = await recordFor(core, SecretID)
-      // The thief's tokens go first. Otherwise they could read the new token, and all that it replicates.
+      // Revoke the compromised tokens first, or an attacker could use them to read the new token and newly replicated
+      // data.
       await applyExposure(core, trust)
       await state.write((tx) => tx.putTrustSecret(REPLICATION_TOKEN, SecretID))
       return Empty.of()

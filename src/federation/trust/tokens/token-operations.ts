@@ -1,5 +1,6 @@
 /**
- * The RPCs with which a datacenter's administrators read its replication token and deal with its exposed tokens.
+ * The RPCs with which a datacenter's administrators read its replication token and review the tokens that may have been
+ * compromised.
  */
 import { aclError } from '#acl'
 import {
@@ -25,7 +26,10 @@ function requireAcl(access: 'read' | 'write', permissions: AclPermissions, facts
   permissions.need(access === 'read' ? permissions.allows.aclRead() : permissions.allows.aclWrite(), `acl:${access}`)
 }
 
-/** Returns the token from the last rotation: a secondary's own, or in the primary that of the federation secret. */
+/**
+ * Returns the replication token issued by the last rotation. A secondary returns its own token, and the primary returns
+ * the shared token for the federation secret.
+ */
 export const replicationTokenOperation: CallOperation<DCSpecificRequest, ReplicationTokenBody> = {
   name: 'Federation.ReplicationToken',
   access: 'call',
@@ -36,7 +40,8 @@ export const replicationTokenOperation: CallOperation<DCSpecificRequest, Replica
   callers: (_, { datacenter }) => datacenter,
   authorize(_, permissions, facts) {
     requireAcl('write', permissions, facts)
-    // A token that only the primary stores stays cached for a while after its revocation.
+    // Require the caller's token to be in the local store. A token that is resolved through the primary stays cached
+    // for a while after it is revoked.
     if (facts.readState((tx) => tx.aclTokens.get(permissions.accessor)) !== undefined) return
     throw aclError('PERMISSION_REFUSED', { reason: 'the token must be stored in this datacenter' })
   },
@@ -52,7 +57,7 @@ function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): Expos
   })
 }
 
-/** Lists a datacenter's exposed objects. */
+/** Lists a datacenter's possibly compromised tokens and auth methods. */
 export const listExposedOperation: CallOperation<DCSpecificRequest, ExposedObjects> = {
   name: 'Federation.Exposed',
   access: 'call',
@@ -63,7 +68,7 @@ export const listExposedOperation: CallOperation<DCSpecificRequest, ExposedObjec
   run: async (context) => exposedIn(context),
 }
 
-/** Deletes or keeps a datacenter's exposed objects, and returns those that are left. */
+/** Deletes or approves a datacenter's possibly compromised tokens and auth methods, and returns the unreviewed rest. */
 export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjects> = {
   name: 'Federation.DecideExposed',
   access: 'write',
@@ -73,7 +78,9 @@ export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjec
   authorize(_, permissions, facts) {
     requireAcl('write', permissions, facts)
     if (!permissions.withholdsSecrets) return
-    throw aclError('PERMISSION_REFUSED', { reason: "an invited member may not decide on another datacenter's tokens" })
+    throw aclError('PERMISSION_REFUSED', {
+      reason: "an invited datacenter may not delete or keep another datacenter's exposed tokens",
+    })
   },
   async run(context, { DeleteTokens, DeleteAuthMethods, Keep }) {
     const { state, datacenter, primaryDatacenter } = context
@@ -83,7 +90,8 @@ export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjec
     }
     if (Keep) {
       await state.write((tx) => {
-        // Until the revocation is complete, only the cutoff keeps the thief's tokens invalid.
+        // Clear the cutoff only after the revocation has finished. Until then, the cutoff is all that invalidates the
+        // compromised privileged tokens.
         const id = revokedExposure(tx)
         if (exposureCutoff(tx)?.id === id) keepExposed(tx, id)
       })

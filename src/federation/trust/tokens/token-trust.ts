@@ -35,7 +35,7 @@ export function addTokenTrust(core: TrustCore): void {
   core.addReconciler('primary', 'deliver a replication token', (signal) => deliverToReturned(core, signal))
 }
 
-/** Lets a replication token that an operator has just set take the place of one from a rotation. Never rejects. */
+/** Overwrites the replication token stored by a rotation with a token that an operator has just set. Never rejects. */
 export async function adoptReplicationToken({ isPrimary, dependencies }: TrustCore, secret: string): Promise<void> {
   const { state, log } = dependencies
   const isStored = (tx: ReadTx) => tx.trustSecrets.get(REPLICATION_TOKEN) !== undefined
@@ -45,7 +45,10 @@ export async function adoptReplicationToken({ isPrimary, dependencies }: TrustCo
     .catch((error: unknown) => log.error('failed to store the new replication token', { error: messageOf(error) }))
 }
 
-/** Removes the secrets that a datacenter had stored before it was converted to an invited member. */
+/**
+ * After a datacenter has converted from the federation secret to an invitation, deletes its replication token and
+ * replaces the SecretIDs of replicated global tokens with hashes.
+ */
 async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const withSecrets = (tx: ReadTx) =>
     tx.aclTokens.all().filter(({ Local, SecretID }) => !Local && SecretID !== '' && SecretID !== ANONYMOUS_SECRET)
@@ -63,7 +66,7 @@ async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore)
   }
 }
 
-/** Delivers the tokens of the members that a rotation has not waited for, because their servers had left. */
+/** Delivers new replication tokens to members that were absent during a rotation and have since come back. */
 async function deliverToReturned(core: TrustCore, signal: AbortSignal): Promise<void> {
   const { state, router } = core.dependencies
   if (runningRotation(core.record())?.Steps?.slice(core.record()?.Rotation?.Done).includes('replication:retire')) return
@@ -94,7 +97,7 @@ export function tokenProblems({
     const guessable = {
       Code: 'TOKEN_GUESSABLE',
       Message:
-        'a global token has a short secret, which an invited member could find by testing guesses against its hash',
+        'a global token has a short secret, which an invited datacenter could brute-force from the replicated hash',
       Hint: 'set acl.tokens.initial_management to a random UUID, restart the servers, and delete the old token',
     }
     return [...(tokens.length + methods.length > 0 ? [exposed] : []), ...(isWeak ? [guessable] : [])]
