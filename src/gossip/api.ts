@@ -118,7 +118,7 @@ export interface KeyringResult {
  */
 export interface KeyOperations {
   list(options?: { relayFactor?: number }): Promise<KeyringResult>
-  /** @param key - base64 of 16, 24 or 32 bytes */
+  /** Adds a key to every member's keyring. @param key - base64 of 16, 24 or 32 bytes */
   install(key: string, options?: { relayFactor?: number }): Promise<KeyringResult>
   use(key: string, options?: { relayFactor?: number }): Promise<KeyringResult>
   remove(key: string, options?: { relayFactor?: number }): Promise<KeyringResult>
@@ -163,6 +163,7 @@ export interface GossipPool {
   /** Looks up a member by its exact name. */
   member(name: string): Member | undefined
   /**
+   * Joins the pool through existing members.
    * @param addresses - "host", "host:port" or "name/host:port"; through mesh gateways, "*.dc1/192.0.2.2:8302"
    * @param options.ignoreOld - do not replay user events from before the join
    */
@@ -172,18 +173,18 @@ export interface GossipPool {
    * shutdown().
    */
   leave(): Promise<void>
-  /** @throws HanseError GOSSIP_UNKNOWN_NODE */
+  /** Marks another member as left; `prune` also removes it. @throws HanseError GOSSIP_UNKNOWN_NODE */
   forceLeave(name: string, options?: { prune?: boolean }): Promise<void>
-  /** @throws HanseError GOSSIP_TAGS_TOO_LONG */
+  /** Replaces and broadcasts this node's tags. @throws HanseError GOSSIP_TAGS_TOO_LONG */
   setTags(tags: Readonly<Record<string, string>>): Promise<void>
-  /** @throws HanseError GOSSIP_EVENT_TOO_LARGE */
+  /** Broadcasts a user event. @throws HanseError GOSSIP_EVENT_TOO_LARGE */
   userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void>
   query(name: string, payload: Buffer, options?: QueryOptions): Promise<QueryResult>
   readonly keys: KeyOperations
   /**
-   * Returns the keys of this node alone, primary key first; empty if the pool is not encrypted.
+   * Returns this node's keyring without querying other members, primary key first; empty if the pool is not encrypted.
    *
-   * @param replacement - keys that first replace the node's keys, if the pool is encrypted
+   * @param replacement - if given, these keys replace the keyring before it is returned. Ignored without encryption
    */
   localKeys(replacement?: readonly string[]): Promise<readonly string[]>
   /** This node's network coordinate, at most a second old. */
@@ -248,7 +249,7 @@ export interface Gossip {
   receiveWanPacket(bytes: Uint8Array, sender?: string): void
   /** Delivers a WAN stream that arrived on the TLS port. The stream is closed after the exchange. */
   acceptWanStream(stream: Duplex, sender?: string): void
-  /** Replaces the restrictions of the WAN pool. */
+  /** Sets which datacenters are excluded from the WAN pool, and which may gossip only about their own nodes. */
   restrictWan(restrictions: WanRestrictions): void
   /**
    * Resolves when the gossip thread has exited. The value is undefined after shutdown(), and is otherwise the reason

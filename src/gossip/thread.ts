@@ -157,7 +157,8 @@ class GossipThread {
     const { keyrings, rejoinAfterLeave, dataDir = '' } = this.#options
     try {
       const keyring = await loadKeyring(keyringPath, keyrings[name])
-      // The WAN pool is not checked, because an invited datacenter adopts the federation's keys there.
+      // Warn only for the LAN pool. A datacenter that joined by invitation gets its WAN keys from the primary, so they
+      // are expected to differ from `encrypt`.
       if (name === 'lan' && keyringPath && keyrings[name]?.some((key) => !keyring?.has(key))) {
         const message =
           'the gossip key in "encrypt" is ignored, because the data directory has a keyring without that key. To switch to that key, run: hanse keyring -install KEY, then hanse keyring -use KEY. If the gossip key was rotated, set "encrypt" to the key in use'

@@ -238,7 +238,7 @@ test('WAN gossip packets and streams of a federated pair round-trip byte for byt
   }
 })
 
-/** Whether the sender added a CRC: it depends on what it knew of the receiver. */
+/** Whether the sender added a CRC, which it does only for receivers in its node table. */
 function openCrc(bytes: Buffer, layers: PacketLayers): boolean {
   const message = openPacket(bytes, layers)
   return bytes.length - message.length === 29 + 5

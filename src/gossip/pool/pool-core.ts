@@ -44,7 +44,7 @@ export class PoolCore {
   #clockSum = 0
   #recordsSoon = false
 
-  /** @throws HanseError GOSSIP_TAGS_TOO_LONG */
+  /** Creates the core and announces this node with its tags. @throws HanseError GOSSIP_TAGS_TOO_LONG */
   constructor(options: PoolCoreOptions, dependencies: { random: Random; nowMs: number; restored?: KnownMembers }) {
     this.#options = options
     this.#runtime = new CoreRuntime(dependencies.random, dependencies.nowMs)
@@ -247,7 +247,7 @@ export class PoolCore {
     return () => void this.#runtime.after(0, run)
   }
 
-  /** @throws HanseError GOSSIP_UNKNOWN_NODE */
+  /** Broadcasts a leave intent on behalf of another member. @throws HanseError GOSSIP_UNKNOWN_NODE */
   forceLeave(name: string, prune: boolean, done: () => void): void {
     if (!this.#serf.members.get(name)) throw gossipError('GOSSIP_UNKNOWN_NODE', { name })
     const sent = this.#once(this.#options.timing.leaveBroadcastMs, done)
@@ -255,29 +255,29 @@ export class PoolCore {
     if (this.#serf.members.count('alive') <= 1) sent()
   }
 
-  /** @throws HanseError GOSSIP_TAGS_TOO_LONG */
+  /** Replaces and broadcasts this node's tags. @throws HanseError GOSSIP_TAGS_TOO_LONG */
   setTags(tags: Readonly<Record<string, string>>): void {
     const meta = metaOf(tags)
     this.#serf.tags = tags
     this.#serf.swim.membership.announce(meta)
   }
 
-  /** @throws HanseError GOSSIP_EVENT_TOO_LARGE */
+  /** Broadcasts a user event. @throws HanseError GOSSIP_EVENT_TOO_LARGE */
   userEvent(name: string, payload: Buffer, coalesce: boolean): void {
     this.#serf.events.fire(name, payload, coalesce)
   }
 
-  /** @throws HanseError GOSSIP_QUERY_TOO_LARGE */
+  /** Broadcasts a Serf query and collects the responses. @throws HanseError GOSSIP_QUERY_TOO_LARGE */
   query(name: string, payload: Buffer, options: QueryOptions, done: (outcome: QueryOutcome) => void): void {
     this.#serf.queries.send(name, payload, options, done)
   }
 
-  /** @throws HanseError GOSSIP_QUERY_TOO_LARGE */
+  /** Responds to a received Serf query. @throws HanseError GOSSIP_QUERY_TOO_LARGE */
   respond(query: number, payload: Buffer): void {
     this.#serf.queries.respond(query, payload)
   }
 
-  /** @param key - raw bytes; empty for list-keys */
+  /** Runs a keyring operation on all members. @param key - raw bytes; empty for list-keys */
   keys(operation: KeyOperation, key: Buffer, relayFactor: number, done: (result: KeyringResult) => void): void {
     const numNodes = this.#serf.swim.context.nodes.liveCount()
     const options = { relayFactor, enough: numNodes }
@@ -358,7 +358,7 @@ export class PoolCore {
   }
 }
 
-/** @throws HanseError GOSSIP_TAGS_TOO_LONG */
+/** Encodes tags for the `Meta` field of alive messages. @throws HanseError GOSSIP_TAGS_TOO_LONG */
 function metaOf(tags: Readonly<Record<string, string>>): Buffer {
   const meta = encodeTags(tags)
   if (meta.length <= MAX_META_BYTES) return meta

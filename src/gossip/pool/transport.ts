@@ -52,7 +52,7 @@ export class Transport {
     })
   }
 
-  /** @throws HanseError GOSSIP_BIND */
+  /** Binds the UDP and TCP sockets. @throws HanseError GOSSIP_BIND */
   static async open(options: TransportOptions, handlers: TransportHandlers): Promise<Transport> {
     for (let attempt = 1; ; attempt++) {
       try {

@@ -198,7 +198,7 @@ export class MemberTable {
     this.#announce('member-update', member)
   }
 
-  /** @returns whether the intent is new and should be rebroadcast */
+  /** Applies a leave intent. @returns whether the intent is new and should be rebroadcast */
   leaveIntent(message: SerfLeave): boolean {
     const { clock, name, runtime, swim } = this.#context
     if (!swim.context.restrictions.believes(message.Node)) return false
@@ -236,7 +236,7 @@ export class MemberTable {
     })
   }
 
-  /** @returns whether the intent is new and should be rebroadcast */
+  /** Applies a join intent. @returns whether the intent is new and should be rebroadcast */
   joinIntent(message: SerfJoin): boolean {
     if (!this.#context.swim.context.restrictions.believes(message.Node)) return false
     this.#context.clock.witness(message.LTime)
@@ -299,7 +299,7 @@ export class MemberTable {
     }
   }
 
-  /** Removes members without telling anyone. */
+  /** Removes the matching members locally, without broadcasting the removal. */
   removeWhere(isRemoved: (name: string, tags: Member['tags']) => boolean): void {
     for (const member of [...this.#members.values()]) if (isRemoved(member.name, member.tags)) this.#erase(member)
   }

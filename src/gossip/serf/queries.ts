@@ -59,7 +59,7 @@ interface PendingQuery {
   readonly responses: Map<string, Buffer>
   readonly finish: () => void
   readonly enough: number
-  /** The nodes that were live when the query was sent; empty unless some datacenter is limited. */
+  /** The nodes that were live when the query was sent; empty unless `WanRestrictions.limited` is in use. */
   readonly asked: ReadonlySet<string>
 }
 
@@ -153,7 +153,7 @@ export class Queries {
     }
   }
 
-  /** @returns whether the query is new and should be rebroadcast */
+  /** Handles a gossiped query. @returns whether the query is new and should be rebroadcast */
   receive(message: SerfQuery): boolean {
     const { queryClock, name, runtime } = this.#context
     queryClock.witness(message.LTime)
@@ -256,7 +256,8 @@ export class Queries {
   response(message: SerfQueryResponse): void {
     const pending = this.#pending.get(`${message.LTime}/${message.ID}`)
     if (!pending) return
-    // Responses are counted, so those of invented servers would stand in for the servers of other datacenters.
+    // From a restricted datacenter, accept only responses of nodes that were live when the query was sent. Success is
+    // judged by the number of responses, so fake servers could otherwise hide missing responses from real ones.
     if (this.#context.swim.context.restrictions.isSenderLimited && !pending.asked.has(message.From)) return
     if ((message.Flags & QUERY_FLAG_ACK) !== 0) pending.acks.add(message.From)
     else if (!pending.responses.has(message.From)) {

@@ -43,7 +43,10 @@ import { UserEvents } from './user-events.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const LEFT_STATE = 3
-/** The Serf messages that are about one node, and so can be accepted from a limited datacenter. */
+/**
+ * The Serf message types that are accepted from a datacenter in `WanRestrictions.limited`. Each concerns a single node,
+ * so the receiver can check that the node belongs to the sender's datacenter.
+ */
 const SELF_DESCRIBING_MESSAGES: ReadonlySet<number | undefined> = new Set([
   SERF_MESSAGE.leave,
   SERF_MESSAGE.join,
@@ -207,7 +210,10 @@ export class Serf implements SwimDelegate {
     this.#reportName(checkedNode(claim.name, claim.address, claim.port, claim.meta), formatHostPort(address, port))
   }
 
-  /** @param holder - "ip:port" of the node that keeps the contested name; undefined if this node keeps it */
+  /**
+   * Reports that two nodes have the same name.
+   * @param holder - "ip:port" of the node that keeps the contested name; undefined if this node keeps it
+   */
   #reportName(node: CheckedNode, holder?: string): void {
     const wan = this.context.pool === 'wan'
     const outcome = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`

@@ -35,7 +35,7 @@ export class UserEvents {
     this.#context = context
   }
 
-  /** @throws HanseError GOSSIP_EVENT_TOO_LARGE */
+  /** Delivers a user event locally and broadcasts it. @throws HanseError GOSSIP_EVENT_TOO_LARGE */
   fire(name: string, payload: Buffer, coalesce: boolean): void {
     if (Buffer.byteLength(name) + payload.length > MAX_USER_EVENT_BYTES) {
       throw gossipError('GOSSIP_EVENT_TOO_LARGE', { limit: MAX_USER_EVENT_BYTES })
@@ -46,7 +46,7 @@ export class UserEvents {
     this.#context.events.add({ message: encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, message) })
   }
 
-  /** @returns whether the event is new and should be rebroadcast */
+  /** Handles a gossiped user event. @returns whether the event is new and should be rebroadcast */
   receive(message: SerfUserEvent): boolean {
     const { eventClock, runtime } = this.#context
     eventClock.witness(message.LTime)

@@ -1,5 +1,5 @@
 /**
- * The picking rule and the limits of the broadcast queue.
+ * Tests the priority order and the limits of the broadcast queue.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -53,13 +53,15 @@ export class Membership {
     this.announceDirectly()
   }
 
-  /** Sends this node's alive message to the other nodes, if gossip alone may not get it to all of them. */
+  /**
+   * Sends this node's alive message directly to the other nodes, if WAN restrictions stop some nodes from relaying it.
+   */
   announceDirectly(): void {
     const me = this.local
     if (me && this.#context.restrictions.needsDirectDelivery) this.#sendToAll(this.aliveMessage(me))
   }
 
-  /** Forgets nodes without telling anyone. */
+  /** Removes the matching nodes locally, without broadcasting the removal. */
   removeWhere(isRemoved: (node: NodeRecord) => boolean): void {
     for (const node of this.#context.nodes.all().filter(isRemoved)) {
       this.#clearSuspicion(node)
@@ -68,7 +70,7 @@ export class Membership {
     this.#context.nodes.removeWhere(isRemoved)
   }
 
-  /** @param rebroadcast - whether to rebroadcast the message */
+  /** Handles an alive message from another node. @param rebroadcast - whether to rebroadcast the message */
   alive(message: Alive, rebroadcast = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
     if (address === undefined || !this.#context.restrictions.believes(message.Node)) return
@@ -84,7 +86,7 @@ export class Membership {
     if (node && rebroadcast) this.#broadcastAlive(node)
   }
 
-  /** @returns the node if the claim was accepted */
+  /** Applies an alive claim to the node table. @returns the node if the claim was accepted */
   #alive(claim: NodeClaim, ours: boolean): NodeRecord | undefined {
     const { name, runtime, delegate } = this.#context
     const aboutUs = claim.name === name
@@ -193,7 +195,10 @@ export class Membership {
     })
   }
 
-  /** @param onSent - called when the broadcast of this node's leave has reached its transmit limit */
+  /**
+   * Handles a dead message, which reports a failure or a graceful leave.
+   * @param onSent - called when the broadcast of this node's leave has reached its transmit limit
+   */
   dead(message: Dead, onSent?: () => void): void {
     const { nodes, name, queue, runtime, delegate } = this.#context
     const node = nodes.get(message.Node)

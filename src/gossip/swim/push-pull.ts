@@ -49,7 +49,7 @@ export class PushPuller {
     if (error !== undefined) this.#context.runtime.log('warn', 'push/pull failed', { node: node.name, error })
   }
 
-  /** @param done - receives the error if the exchange failed or was rejected */
+  /** Starts a push/pull with another node. @param done - receives the error if the exchange failed or was rejected */
   exchange(to: Destination, options: ExchangeOptions, done: (error: string | undefined) => void): void {
     const { timing } = this.#context
     const { join, ignoreOldEvents = false } = options
@@ -104,7 +104,8 @@ export class PushPuller {
   }
 
   /**
-   * @param options - `asked`: this is the response to a push/pull that this node initiated
+   * Validates and merges a peer's state.
+   * @param options.asked - whether the state is the response to a push/pull that this node initiated
    * @returns the reason if the state was rejected
    */
   #merge(state: PushPull, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {

@@ -44,7 +44,7 @@ export interface SwimDelegate {
   /** Messages to piggyback, without their leading type byte. */
   takeBroadcasts(overheadBytes: number, budgetBytes: number, maxMessages: number): Buffer[]
   localState(): Buffer
-  /** @param ignoreOldEvents - do not replay earlier user events */
+  /** Merges a peer's Serf state from a push/pull. @param ignoreOldEvents - do not replay earlier user events */
   mergeState(bytes: Buffer, ignoreOldEvents: boolean): void
   ackPayload(): Buffer
   pingDone(node: NodeRecord, rttMs: number, payload: Buffer): void

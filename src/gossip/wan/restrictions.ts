@@ -2,15 +2,16 @@
  * Restricts whole datacenters in the WAN pool. No I/O.
  *
  * Gossip has no signatures, so any node with the gossip key can make claims about any other. But a message that comes
- * through a mesh gateway arrives on a TLS connection whose certificate names the sender's datacenter. A node uses that
- * name to ignore what a limited datacenter says about others, even if that datacenter is only passing the message on.
+ * through a mesh gateway arrives on a TLS connection whose certificate names the sender's datacenter. If that
+ * datacenter is in the `limited` list, the receiver ignores its claims about the nodes of other datacenters, even
+ * claims that it only relays.
  */
 import { foldCase } from '#base'
 
 export interface WanRestrictions {
   /** The datacenters whose nodes are removed from the pool and cannot join it, regardless of who announces them. */
   readonly excluded: readonly string[]
-  /** The datacenters that may speak only for their own nodes, and cannot send queries or events. */
+  /** The datacenters that may gossip only about their own nodes, and cannot send queries or events. */
   readonly limited: readonly string[]
 }
 
@@ -33,7 +34,7 @@ export class Restrictions {
     this.#limited = new Set(limited.map(foldCase))
   }
 
-  /** Whether some nodes cannot pass messages on, so that a node has to send its own messages to everyone. */
+  /** Whether this node must send its messages directly, because peers ignore what limited datacenters relay. */
   get needsDirectDelivery(): boolean {
     return this.#limited.size > 0
   }
@@ -43,7 +44,10 @@ export class Restrictions {
     return this.#sender !== undefined
   }
 
-  /** Handles a message. @param sender - its datacenter; undefined if the message did not come through a gateway */
+  /**
+   * Runs a message handler with the sender's restrictions in effect.
+   * @param sender - the sender's datacenter; undefined if the message did not come through a gateway
+   */
   handle(sender: string | undefined, task: () => void): void {
     const name = foldCase(sender ?? '')
     const isRestricted = this.#limited.has(name) || this.#excluded.has(name)
@@ -55,14 +59,15 @@ export class Restrictions {
     }
   }
 
-  /** @param tag - the node's `dc` tag, if known */
+  /** Whether a node belongs to an excluded datacenter. @param tag - the node's `dc` tag, if known */
   excludes(node: string, tag = ''): boolean {
     if (this.#excluded.size === 0 || node === this.#localName) return false
     return this.#excluded.has(datacenterOfName(node)) || this.#excluded.has(foldCase(tag))
   }
 
   /**
-   * Whether to apply a claim about a node. A claim about this node is always applied, because it is only refuted.
+   * Whether to apply a claim about a node. Claims about the local node are always processed, so that it can refute
+   * them.
    *
    * @param tag - the `dc` tag that the claim gives the node, if it has tags
    */

@@ -72,7 +72,7 @@ export class Keyring {
     return this.#keys[0]!
   }
 
-  /** @param keys - primary first; at least one */
+  /** Replaces all keys. @param keys - primary first; at least one */
   replace(keys: readonly GossipKey[]): void {
     this.#keys = new Keyring(keys).#keys
   }
