@@ -187,7 +187,7 @@ export interface GossipPool {
    * @param replacement - if given, these keys replace the keyring before it is returned. Ignored without encryption
    */
   localKeys(replacement?: readonly string[]): Promise<readonly string[]>
-  /** This node's network coordinate, at most a second old. */
+  /** This node's network coordinate, which the gossip thread updates every five seconds. */
   coordinate(): Coordinate
   /** The last coordinate received from a member. */
   coordinateOf(name: string): Coordinate | undefined
