@@ -86,7 +86,10 @@ export type AuthorizeRegistration = (registration: Registration) => void
 
 /** The services and checks that are registered with an agent. */
 export interface AgentServices {
-  /** Returns the local services. The service objects are immutable, so the same reference means the same content. */
+  /**
+   * Returns the local services. A service object is replaced when the service changes, so callers can detect changes by
+   * comparing references.
+   */
   services(): readonly NodeService[]
   service(id: string): NodeService | undefined
   /** Returns a local service with config entries merged in. The watch fires when those entries may have changed. */
@@ -173,7 +176,7 @@ export interface AgentPort {
     },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 
-  /** See ProxyConfigWatcher.get() in proxy-watch/. */
+  /** Returns a snapshot of a proxy's configuration. See ProxyConfigWatcher.get() in proxy-watch/. */
   proxyConfig(name: ProxyName, options: ProxyConfigOptions): Promise<ProxyConfigSnapshot>
   /**
    * Reports that a local sidecar is stopping. The sidecar counts as critical until its proxy config is requested again.

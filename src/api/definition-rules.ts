@@ -1,8 +1,8 @@
 /**
  * Validation of service and check definitions, with the error texts that Consul's clients expect.
  *
- * It applies to both request bodies and configuration files. The codec parses them, and this file checks their
- * semantics.
+ * The same rules apply to definitions in request bodies and in configuration files. The codec parses the definitions,
+ * and this file checks their semantics.
  */
 import { ipToBytes } from '#base'
 import {

@@ -57,7 +57,7 @@ export interface HttpApiOptions extends Omit<HttpServerOptions, 'routes' | 'acl'
   readonly setAgentToken?: (kind: string, token: string) => boolean
   /** `limits.txn_max_req_len`. The effective limit is at least the KV value size limit. */
   readonly txnMaxBytes?: number
-  /** `translate_wan_addrs`. */
+  /** Whether to return WAN addresses for nodes and services in other datacenters (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
   /** The DNS domain; "consul" by default. */
   readonly domain?: string

@@ -15,7 +15,10 @@ const ONE = { ServiceIdentities: [{ ServiceName: 'web' }] }
 
 const JWT = { Type: 'jwt', Config: { BoundAudiences: ['a'], JWKSURL: 'http://127.0.0.1:1' } }
 
-/** A kind of object: created at `path`, read and written at `one`, and narrowed by `less`. */
+/**
+ * A test case for one object type. The object is created at `path`, and read and updated at `one`. `less` reduces the
+ * permissions that it grants.
+ */
 interface Kind {
   readonly what: string
   readonly path: string

@@ -2,8 +2,8 @@
  * Rejects service definitions that cannot work as specified, as Consul does: two upstreams on one port, a weight too
  * large for DNS, or an address of the wrong family.
  *
- * A service that an earlier Hanse version accepted remains and may be registered again. A registration is rejected only
- * for a problem that the service did not already have.
+ * A registration is rejected only for a problem that the service does not already have. A service that an earlier Hanse
+ * version accepted can therefore still be re-registered.
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
@@ -30,7 +30,7 @@ export function rejectNewProblems(service: Described, before: Described | undefi
 }
 
 /**
- * Rejects a registration with a proxy that Envoy would reject, a nested `SidecarService` included.
+ * Rejects a proxy registration whose configuration Envoy would reject. Also checks a nested `SidecarService`.
  *
  * @throws HanseError INVALID_DEFINITION
  */

@@ -15,7 +15,7 @@ export const TRANSLATION_HEADER = { 'X-Consul-Translate-Addresses': 'true' }
 
 export interface TranslationContext {
   readonly endpoints: Pick<Endpoints, 'datacenter'>
-  /** `translate_wan_addrs`. */
+  /** Whether WAN address translation is enabled (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
 }
 

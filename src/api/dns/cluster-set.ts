@@ -1,5 +1,5 @@
 /**
- * The names of ServiceImports in `clusterset.local`. The functions are pure.
+ * Answers DNS queries for ServiceImports in the `clusterset.local` domain. The functions are pure.
  *
  * Source: KEP-1645, "Kubernetes DNS-Based Multicluster Service Discovery" (specification.md).
  */
@@ -9,23 +9,29 @@ import { type DnsRecord, MAX_NAME_BYTES, RCODE, TYPE, wireName } from './message
 import { txtData } from './message-writer.ts'
 import { type AnswerGroup, addressRecord, answerGroupOf, type Resolution, record, resolution } from './resolution.ts'
 
-/** The TTL of all answers, also of negative ones. CoreDNS caches none for less. */
+/** The TTL of all answers, including negative answers. CoreDNS caches every answer for at least this long. */
 export const CLUSTER_SET_TTL_SECONDS = 5
 const SCHEMA_VERSION = '1.0.0'
-/** More SRV records than fit into a message. An export can have 50,000 combinations of endpoint and port. */
+/**
+ * Limits the SRV records built for one answer, because an exported Service can have 50,000 combinations of endpoint and
+ * port. A DNS message is full before this limit is reached.
+ */
 const MAX_SRV_RECORDS = 4_096
 
-/** A name in `clusterset.local`. */
+/** A parsed DNS name in the `clusterset.local` domain. */
 export interface ClusterSetLookup {
   readonly kind: 'clusterset'
   readonly domain: string
-  /** The mesh service; empty if the name belongs to none. */
+  /** The mesh service that the DNS name refers to. Empty for other names, such as `dns-version.clusterset.local`. */
   readonly service: string
-  /** The labels before the Service's name or, without a service, before the domain. */
+  /** The DNS labels to the left of the Service's name. If `service` is empty, all labels to the left of the domain. */
   readonly prefix: readonly string[]
 }
 
-/** @param labels - the lowercase labels before the domain */
+/**
+ * Parses a name in `clusterset.local` into a service and a prefix.
+ * @param labels - the lowercase labels to the left of the domain
+ */
 export function clusterSetLookupOf(labels: readonly string[]): ClusterSetLookup {
   const [name = '', namespace = '', kind] = labels.slice(-3)
   const named =
@@ -63,14 +69,17 @@ function addresses(targets: readonly Target[], type: number): readonly AnswerGro
     .map(answerGroupOf)
 }
 
-/** One SRV record for each name and port number, because a record does not tell TCP from UDP. */
+/**
+ * Builds one SRV record per target name and port number. SRV data has no protocol field, so a TCP and a UDP port with
+ * the same number share a record.
+ */
 function services(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
   const byName = Map.groupBy(targets, ({ prefix }) => [...prefix, Name, Namespace, 'svc', CLUSTER_SET_DOMAIN].join('.'))
   let count = 0
   return [...byName].flatMap(([name, own]) => {
     if (count >= MAX_SRV_RECORDS) return []
     const target = wireName(name)
-    // Four long labels can exceed the limit of a name, and clients would reject the whole message.
+    // Skip a target whose name exceeds the DNS limit of 255 bytes, because clients would reject the whole message.
     if (target.wire.length > MAX_NAME_BYTES) return []
     const extra = own.map(({ address }) => addressRecord(target, address, CLUSTER_SET_TTL_SECONDS))
     const numbers = new Set(own.flatMap(({ ports }) => ports.map(({ Port }) => Port)))
@@ -86,7 +95,7 @@ function services(targets: readonly Target[], { Name, Namespace }: ServiceImport
   })
 }
 
-/** @returns undefined if the name does not exist */
+/** Returns the records for a name that belongs to an imported Service, or undefined if the name does not exist. */
 function serviceRecords(
   type: number,
   prefix: readonly string[],
@@ -111,14 +120,15 @@ function serviceRecords(
   return type === TYPE.SRV ? services(named, found) : addresses(named, type)
 }
 
-/** @returns undefined if the name does not exist */
+/** Returns the records for a name that belongs to no Service, or undefined if the name does not exist. */
 function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): readonly AnswerGroup[] | undefined {
   if (prefix.length === 0) return type === TYPE.SOA ? [answerGroupOf(soa)] : []
   if (prefix.length === 1 && prefix[0] === 'dns-version') {
     const version = record(undefined, TYPE.TXT, CLUSTER_SET_TTL_SECONDS, txtData(SCHEMA_VERSION))
     return type === TYPE.TXT ? [answerGroupOf(version)] : []
   }
-  // A resolver may take NXDOMAIN to mean that no name below exists either (RFC 8020).
+  // Answer `svc` and `<namespace>.svc` with an empty NOERROR. After NXDOMAIN, a resolver may assume that none of their
+  // subdomains exist either (RFC 8020).
   return prefix.length <= 2 && prefix.at(-1) === 'svc' ? [] : undefined
 }
 

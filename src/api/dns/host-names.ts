@@ -10,7 +10,7 @@ import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts
 import type { Recursor, RecursorSettings } from './recursor.ts'
 import { type AnswerGroup, answerGroupOf, FORWARD_TO_RECURSORS, type Resolution } from './resolution.ts'
 
-/** Maximum CNAME chain length within our own domains, which breaks loops. */
+/** Maximum length of a CNAME chain within the domains that this server serves. The limit stops CNAME loops. */
 export const MAX_CNAME_CHAIN_LENGTH = 3
 /** Maximum host names resolved per answer. Further instances are returned without addresses. */
 const MAX_HOSTS = 16

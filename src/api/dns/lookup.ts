@@ -6,11 +6,14 @@ import { bytesToIp } from '#base'
 import { CLUSTER_SET_DOMAIN, DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
 import { type ClusterSetLookup, clusterSetLookupOf } from './cluster-set.ts'
 
-/** The lookups that name a datacenter. */
+/** The fields common to all lookups that are scoped to a datacenter. */
 interface InDatacenter {
   readonly datacenter: string
   readonly domain: string
-  /** A reading of the same name with a namespace, which applies if no datacenter has the name `datacenter`. */
+  /**
+   * The fallback for an ambiguous DNS name, used if `datacenter` does not exist. For example, `shop` in
+   * `web.virtual.shop.consul` is tried as a datacenter first and then as a namespace.
+   */
   readonly otherwise?: DatacenterLookup
 }
 
@@ -28,7 +31,7 @@ type DatacenterLookup = InDatacenter &
     | {
         readonly kind: 'virtual'
         readonly service: string
-        /** A port name or else a pod's host name; empty for the service as a whole. */
+        /** A port name or, if no port has this name, a pod's host name. Empty for the service as a whole. */
         readonly part: string
       }
     /** A prepared query, by name or ID. */
@@ -73,7 +76,10 @@ function endsWith(labels: readonly string[], suffix: readonly string[]): boolean
   return offset >= 0 && suffix.every((label, index) => labels[offset + index] === label)
 }
 
-/** A name that can be read both with and without a namespace is first read without one. */
+/**
+ * Parses a name in this server's zone. If the name is ambiguous, the interpretation without a namespace takes
+ * precedence.
+ */
 function inZone(parts: readonly string[], domain: string, zone: Zone): Lookup {
   const plain = withoutNamespace(parts, domain, zone)
   const namespaced = withLabels(parts, domain, zone) ?? withBareNamespace(parts, domain, zone)
@@ -117,7 +123,10 @@ function withBareNamespace(parts: readonly string[], domain: string, zone: Zone)
   return inNamespace(ofKind(kind, parts.slice(0, -3), datacenter, domain), namespace)
 }
 
-/** Qualifies the service of a lookup. Other lookups have no namespace. */
+/**
+ * Adds the namespace to the service name of a `service` or `virtual` lookup. Returns undefined for other kinds of
+ * lookup and for an invalid namespace.
+ */
 function inNamespace(lookup: Lookup | undefined, namespace = DEFAULT_NAMESPACE): DatacenterLookup | undefined {
   if ((lookup?.kind !== 'service' && lookup?.kind !== 'virtual') || !isNamespaceName(namespace)) return undefined
   return { ...lookup, service: qualifiedName(namespace, lookup.service) }

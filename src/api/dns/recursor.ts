@@ -15,7 +15,7 @@ import type { DnsSettings } from './settings.ts'
 const DNS_PORT = 53
 /** Fraction of the timeout after which the query is also sent to the next recursor (hedging). */
 const HEDGE_FRACTION = 1 / 4
-/** How long an unresponsive recursor is tried only after all other recursors. */
+/** How long an unresponsive recursor stays at the end of the list of recursors to try. */
 const SLOW_PENALTY_MS = 10_000
 
 export type RecursorSettings = Pick<DnsSettings, 'recursors' | 'recursorTimeoutMs' | 'recursorStrategy'>

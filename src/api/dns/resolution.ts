@@ -28,7 +28,10 @@ export interface Resolution {
    * limit.
    */
   readonly choice: 'any' | 'first' | 'no'
-  /** Whether the client needs all answers: no setting limits their number, and a response that is cut says so. */
+  /**
+   * Whether the client needs all records. If true, the configured record limits do not apply, and a truncated response
+   * always has the TC flag.
+   */
   readonly needsAll?: boolean
   /**
    * The validity of the query results that this answer was built from. The answer can be cached until one of those
@@ -62,7 +65,7 @@ export function record(name: WireName | undefined, type: number, ttlSeconds: num
   return { name, type, ttlSeconds, data }
 }
 
-/** An address as an A or AAAA record; a host name as a CNAME. */
+/** Builds an A or AAAA record for an IP address, or a CNAME record for a host name. */
 export function addressRecord(name: WireName | undefined, address: string, ttlSeconds: number): DnsRecord {
   const bytes = ipToBytes(address)
   if (bytes === undefined) return record(name, TYPE.CNAME, ttlSeconds, { kind: 'name', name: wireName(address) })

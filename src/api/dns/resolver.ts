@@ -76,7 +76,7 @@ export interface ResolverOptions {
   readonly log: Logger
   /** The node that `_agent` refers to in prepared queries. */
   readonly agentNode?: string
-  /** `translate_wan_addrs`. */
+  /** Whether to return WAN addresses for nodes and services in other datacenters (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
 }
 
@@ -120,9 +120,10 @@ export class Resolver {
   }
 
   /**
-   * Resolves a name in which a label can be a datacenter or a namespace. A datacenter wins even if it lacks the service,
-   * so that nobody can take over its names by creating a namespace. The result is not cached, because datacenters come
-   * and go without a change to the tables.
+   * Resolves a name in which a label can be a datacenter or a namespace. If a datacenter with that name exists, it
+   * takes precedence even if it lacks the service, so that creating a namespace cannot hijack the datacenter's DNS
+   * names. The result is not cached, because the list of datacenters can change without a state store write that would
+   * invalidate the cache.
    */
   async #eitherReading(
     question: Question,
@@ -237,7 +238,7 @@ export class Resolver {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
       const found = known && translatesWanAddresses(this.#options, datacenter) ? nodeWithWanAddress(known) : known
-      // The operation also finds nodes by ID, but DNS matches only names.
+      // The catalog operation also finds nodes by ID, but DNS matches only names.
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
       const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
@@ -336,12 +337,17 @@ export class Resolver {
     return resolution({ units, sources: undefined })
   }
 
-  /** Whether this datacenter took part in Multi-Cluster Services at the last lookup that could tell. */
+  /**
+   * Whether Multi-Cluster Services is enabled in this datacenter, as of the last `clusterset.local` lookup that could
+   * read the catalog.
+   */
   get servesClusterSet(): boolean {
     return this.#servesClusterSet
   }
 
-  /** Refuses the query if this datacenter does not take part in Multi-Cluster Services. */
+  /**
+   * Resolves a name in `clusterset.local`. Returns REFUSED if Multi-Cluster Services is disabled in this datacenter.
+   */
   #clusterSet(type: number, lookup: ClusterSetLookup, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: lookup.service, AllowStale: true })

@@ -32,7 +32,7 @@ export interface ResponderOptions {
   readonly token?: () => string
   /** The node that `_agent` refers to in prepared queries. */
   readonly agentNode?: string
-  /** `translate_wan_addrs`. */
+  /** Whether to return WAN addresses for nodes and services in other datacenters (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
 }
 
@@ -110,7 +110,7 @@ export class Responder {
     this.#count(this.#options.clock.nowMs() - startedMs)
   }
 
-  /** Records the latency of a query for our own domain, which is the DNS metric on Consul dashboards. */
+  /** Records a query's latency in `consul.dns.domain_query`, the DNS metric that Consul dashboards use. */
   #count(tookMs: number, times = 1): void {
     this.#times ??= this.#options.metrics.samplesOf('consul.dns.domain_query')
     this.#times?.add(tookMs, times)
@@ -163,8 +163,9 @@ export class Responder {
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'clusterset') {
-      // A recursor may serve the domain for another implementation, unless this datacenter is known to serve it. Then
-      // the recursor may be the cluster's DNS, which would send the query back without end.
+      // Forward a refused or failed `clusterset.local` query to the recursors, because another Multi-Cluster Services
+      // implementation may serve that domain. Do not forward if this datacenter is known to serve the domain: the
+      // recursor may be the Kubernetes cluster DNS, which would send the query back here in an endless loop.
       const isForeign = ({ rcode }: Resolution) =>
         rcode === RCODE.REFUSED ||
         (rcode === RCODE.SERVFAIL && settings.recursors.length > 0 && !this.#resolver.servesClusterSet)
@@ -173,7 +174,7 @@ export class Responder {
     }
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
       // Forward a failed reverse lookup to the recursors too, so that reverse lookups of external addresses keep
-      // working while the primary is unreachable.
+      // working while the primary datacenter is unreachable.
       if (found instanceof Promise)
         return found.then((late) => (late.rcode === RCODE.NOERROR ? late : FORWARD_TO_RECURSORS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'

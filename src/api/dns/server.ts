@@ -54,7 +54,7 @@ export class DnsServer {
     return this.#answeredAtOnce
   }
 
-  /** See Responder.share(). */
+  /** Returns a UDP query's cache entry for publishing to worker threads, or undefined if the query is not cached. */
   share(message: Buffer): ReturnType<Responder['share']> {
     return this.#responder.share(message)
   }
@@ -106,8 +106,9 @@ export class DnsServer {
   }
 
   async #listenUdp(host: string, port: number): Promise<UdpSocket> {
-    // The TCP listener binds its port exclusively, so opening it would already have failed if another process used this
-    // port. Not every system supports SO_REUSEPORT.
+    // Bind with SO_REUSEPORT so that worker threads can share the port, and fall back on systems that lack the option.
+    // A port conflict with another process is still detected, because the TCP listener has already bound the same port
+    // exclusively.
     if (!this.#options.isShared) return this.#bind(host, port, false)
     return this.#bind(host, port, true).catch(() => this.#bind(host, port, false))
   }

@@ -1,5 +1,5 @@
 /**
- * Finds the address of a `.virtual` name.
+ * Resolves DNS names such as `web.virtual.consul` to virtual IPs.
  */
 import type { aclError } from '#acl'
 import { codeOf, type ErrorCode } from '#base'
@@ -15,9 +15,11 @@ const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError 
 ])
 
 /**
- * Returns the virtual IP of a service, named port or pod, or an empty string. A port name wins over a host name.
+ * Returns the virtual IP of a service, named port or pod, or an empty string. If a port and a pod have the same name,
+ * the port takes precedence.
  *
- * The address is the one that this datacenter allocated, wherever the service runs, because only that one is valid here.
+ * The virtual IP always comes from the local datacenter, even for a service in another datacenter, because a virtual IP
+ * is valid only in the datacenter that allocated it.
  */
 export async function virtualIpOf(
   endpoints: Endpoints,

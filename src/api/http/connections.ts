@@ -80,7 +80,10 @@ export class Connections {
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
   }
 
-  /** Counts a request. @returns the error response if the client has too many connections */
+  /**
+   * Enforces the per-client connection limit when a request arrives.
+   * @returns the error response if the client has too many connections
+   */
   onRequest(socket: Socket): ApiResponse | undefined {
     // A connection is counted against the per-client limit on its first request. Later requests return here.
     if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
@@ -145,12 +148,15 @@ export class Connections {
     socket.setTimeout(unreadTimeoutMs, onTimeout)
     socket.once('drain', () => {
       socket.off('timeout', onTimeout)
-      // A request that arrived in the meantime has set its own timeout.
+      // Restore the keep-alive timeout, unless a newer request has set a different timeout in the meantime.
       if (socket.timeout === unreadTimeoutMs) socket.setTimeout(KEEP_ALIVE_TIMEOUT_MS)
     })
   }
 
-  /** `reason` is a metric label value that alerts may match on, so it must stay stable. */
+  /**
+   * Counts and logs a rejected connection. `reason` is a metric label value that alerts may match on, so it must stay
+   * stable.
+   */
   #recordRejection(socket: Socket, reason: string): void {
     this.#options.metrics.count('hanse.http.connections_refused', 1, { reason })
     const from = formatHostPort(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)

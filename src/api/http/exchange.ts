@@ -26,7 +26,7 @@ export abstract class Exchange implements ReadRequestClient {
   abstract readonly target: string
   abstract readonly remoteAddress: string
 
-  /** @param name - in lower case */
+  /** Returns the value of a request header. @param name - the header name, in lower case */
   abstract header(name: string): string | undefined
 
   /**

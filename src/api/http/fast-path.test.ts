@@ -235,7 +235,7 @@ test('a body is not parsed as a request after an unsupported Expect header', asy
 })
 
 test('a body is not parsed as a request when node:http omits its framing header from `headers`', async (context) => {
-  // Node 24.11 does that with every header after the 1,000th.
+  // Node 24.11 omits every header after the 1,000th from `headers`, although its parser obeys them.
   const omit = (message: unknown) => {
     const { headers } = (message as { request: IncomingMessage }).request
     if (headers['x-omit'] !== undefined) delete headers[String(headers['x-omit'])]

@@ -2,8 +2,9 @@
  * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
  * simple request that arrived in one piece (whole-request.ts) goes straight to its handler.
  *
- * Every other request, including any doubtful case, takes the slow path through node:http. So does each connection's
- * first request, because the slow path sets up the idle timeout and checks the per-client connection limit.
+ * Every other request, including any doubtful case, takes the slow path through node:http. Each connection's first
+ * request also takes the slow path, because the slow path sets up the idle timeout and checks the per-client connection
+ * limit.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -211,7 +212,7 @@ class Connection {
     if (response === this.#response && response.shouldKeepAlive) this.answered = by
   }
 
-  /** Call after node:http has parsed `chunk`. */
+  /** Updates the number of bytes still expected. Must be called after node:http has parsed `chunk`. */
   passed(chunk: Buffer): void {
     const isBody = this.#missing > 0
     if (isBody) this.#missing = this.#arrived === 0 ? this.#missing - chunk.length : Number.NaN
@@ -227,8 +228,8 @@ class Connection {
   #left(chunk: Buffer): number {
     const { headers } = this.#request ?? {}
     if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN
-    // node:http skips empty lines before a request, but the byte count could mistake them for the end of the request
-    // head.
+    // Stop tracking boundaries if empty lines precede the request. node:http skips such lines, but the search below
+    // could mistake them for the end of the request head.
     if ((chunk[0] ?? 0) <= SPACE) return Number.NaN
     return chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
   }

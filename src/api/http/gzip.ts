@@ -29,7 +29,8 @@ export function* gzipInSteps(body: Buffer): Steps<Buffer> {
   for (let at = 0; at < body.length; at += GZIP_STEP_BYTES) {
     const part = body.subarray(at, at + GZIP_STEP_BYTES)
     const left = Math.ceil((body.length - at - part.length) / GZIP_STEP_BYTES)
-    // A sync flush ends on a byte boundary and does not mark its block as final.
+    // The parts can be concatenated into one deflate stream, because a sync flush ends on a byte boundary and does not
+    // mark its block as final.
     parts.push(
       deflateRawSync(part, { level: LEVEL, finishFlush: left > 0 ? constants.Z_SYNC_FLUSH : constants.Z_FINISH }),
     )

@@ -6,7 +6,10 @@ import type { Socket } from 'node:net'
 
 const halfCloses = new WeakMap<Socket, DeferredHalfClose>()
 
-/** Defers the client's half-close until `work` has settled and its immediate response is written. */
+/**
+ * Hides the client's half-close from node:http until one event loop iteration after `work` settles, so that the
+ * response can be written first.
+ */
 export function deferHalfClose(socket: Socket, work: Promise<unknown>): void {
   const end = halfCloseOf(socket)
   const release = () => void setImmediate(() => end.release())
@@ -32,7 +35,7 @@ class DeferredHalfClose {
     this.#socket = socket
     this.#listeners = socket.readableEnded ? [] : (socket.listeners('end') as (() => void)[])
     socket.removeAllListeners('end').once('end', () => this.#pass())
-    // A TLS socket would otherwise close automatically.
+    // Without this flag, a TLS socket closes automatically when the client half-closes.
     socket.allowHalfOpen = true
   }
 
@@ -47,7 +50,8 @@ class DeferredHalfClose {
 
   #pass(): void {
     const socket = this.#socket
-    // The parser of a closed connection may already have been reused for another connection.
+    // Do not notify node:http after the socket is destroyed, because the socket's HTTP parser may already have been
+    // reused for another connection.
     if (this.#holds > 0 || !socket.readableEnded || socket.destroyed) return
     for (const listener of this.#listeners.splice(0)) listener.call(socket)
   }

@@ -1,6 +1,5 @@
 /**
- * Sanitizes external text for use in HTTP header values, which cannot hold every character that a user-supplied name
- * can.
+ * Sanitizes text for HTTP header values. User-supplied names may contain characters that are invalid in a header.
  */
 import { validateHeaderName } from 'node:http'
 import type { HeaderList } from './response.ts'

@@ -91,7 +91,8 @@ export class Incoming extends Exchange {
 
   protected write(answer: ApiResponse): void {
     const { request, response } = this
-    // node:http discards the rest of a Content-Length body by itself, so that the connection can be reused.
+    // Only an unread chunked body must be discarded here. If the body has a Content-Length, node:http discards the rest
+    // itself, so that the connection can be reused.
     if (!request.complete && request.headers['transfer-encoding'] !== undefined) dropRest(request)
     if (!response.destroyed && !response.headersSent) this.#options.write(answer, response)
   }

@@ -11,7 +11,10 @@ const PRETTY_INDENT = 4
 export const JSON_ITEMS_PER_STEP = 32
 const COMMA = Buffer.from(',')
 
-/** @param value - a JSON-serializable value, as returned by `kind.toJson()` */
+/**
+ * Encodes a value as JSON with Go's escaping.
+ * @param value - a JSON-serializable value, as returned by `kind.toJson()`
+ */
 export function jsonBytes(value: unknown, pretty: boolean): Buffer {
   const text = pretty ? `${JSON.stringify(value, null, PRETTY_INDENT)}\n` : JSON.stringify(value)
   if (!GO_ESCAPED.test(text)) return Buffer.from(text)

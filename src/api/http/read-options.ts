@@ -20,7 +20,10 @@ export interface ReadOptions {
   readonly Filter: string
 }
 
-/** @throws HanseError BAD_PARAMETER with Consul's text */
+/**
+ * Parses the blocking, consistency and filter parameters of a read.
+ * @throws HanseError BAD_PARAMETER with Consul's text
+ */
 export function readOptions(query: URLSearchParams): ReadOptions {
   const stale = isSet(query, 'stale')
   const consistent = isSet(query, 'consistent')
@@ -43,7 +46,7 @@ function bad(text: string): Error {
   return apiError('BAD_PARAMETER', { text })
 }
 
-/** Indexes above 2^53, which event lists have, are clamped to the largest safe integer. */
+/** Parses `?index=`. The index of an event list can exceed 2^53, so values are clamped to the largest safe integer. */
 function indexOf(text: string | null): number {
   if (text === null || text === '') return 0
   if (!/^\d{1,20}$/.test(text)) throw bad('Invalid index')

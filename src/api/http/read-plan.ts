@@ -71,7 +71,10 @@ export interface ReadPlan {
    * `caller.deliver()` later. Never throws: errors become responses.
    */
   serve(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined
-  /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
+  /**
+   * Returns the cached response without updating its leader and last-contact headers, for worker threads to serve until
+   * it is invalidated.
+   */
   share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
   /** The size of the response bodies that the plan retains, in bytes. */
   readonly heldBytes: number
@@ -100,8 +103,8 @@ export const ERROR_META_HEADERS: HeaderList = [
 ]
 
 /**
- * Header that tells the client that its token is local to this datacenter, so the target datacenter treated the request
- * as anonymous.
+ * Response header of a cross-datacenter read with a local ACL token. The header explains that the target datacenter
+ * treated the request as anonymous.
  */
 const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
 /** Marks a response as filtered by ACLs. */
@@ -118,7 +121,7 @@ export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & ReadArgs, R & QueryMeta>
   readonly args: A & ReadArgs
   readonly pretty: boolean
-  /** Distinguishes routes that render the same reply differently. */
+  /** The cache key of the rendered response. It distinguishes routes that render the same reply differently. */
   readonly format: string
   readonly present: (reply: R & QueryMeta) => ReadResponseContent
 }
@@ -358,7 +361,7 @@ export function queryMetaHeaders(reply: QueryMeta): HeaderList {
   ]
 }
 
-/** Returns a copy of the response with the current freshness headers. */
+/** Returns a copy of the response with up-to-date `X-Consul-Knownleader` and `X-Consul-Lastcontact` headers. */
 function withContact(response: ApiResponse, { knownLeader, lastContactMs }: LeaderContact): ApiResponse {
   const headers = [...response.headers]
   const put = (name: string, value: string) => {
@@ -370,7 +373,7 @@ function withContact(response: ApiResponse, { knownLeader, lastContactMs }: Lead
   return { status: response.status, headers, body: response.body }
 }
 
-/** Returns the query metadata headers, for reads without a plan. */
+/** Returns the query metadata headers (consistency, index, leader), for reads that do not use a `ReadPlan`. */
 export function metaHeaders(reply: QueryMeta, args: Consistency): HeaderList {
   return [...consistencyHeader(args), ...queryMetaHeaders(reply)]
 }

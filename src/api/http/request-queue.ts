@@ -105,7 +105,7 @@ export class RequestQueue {
     }
   }
 
-  /** @returns the finished request, unless the connection has closed */
+  /** Clears the current request and returns it. Returns undefined if the connection has already closed. */
   #end(): FastPathExchange | undefined {
     const current = this.#current
     this.#current = undefined
@@ -128,7 +128,7 @@ export class RequestQueue {
     this.#isDeferred = true
     this.#count(true, 1)
     this.#hold(chunk)
-    // With TLS or a Unix socket, the client's half-close may arrive in the same tick.
+    // Defer the client's half-close too. With TLS or a Unix socket, it may arrive in the same tick as the request.
     halfCloseOf(this.#socket).hold()
   }
 

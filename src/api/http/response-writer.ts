@@ -8,12 +8,15 @@ import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-response.ts'
 import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './response.ts'
 
 /**
- * Header that a secondary adds to every response while its primary is unreachable, to signal that the data may be
- * stale.
+ * Header that a secondary datacenter adds to every response while the primary datacenter is unreachable, to signal that
+ * the data may be stale.
  */
 export const DEGRADED_HEADER = 'X-Hanse-Degraded'
 
-/** Headers that node:http writes itself. If the configuration also sets one of them, node:http's output changes. */
+/**
+ * Headers that node:http writes itself. If the configuration also sets one of them, node:http's output changes, so
+ * responses cannot use the fast path.
+ */
 const CONNECTION_HEADERS: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
 
 export interface ResponseWriterOptions {
@@ -44,7 +47,10 @@ export class ResponseWriter {
     )
   }
 
-  /** Whether responses currently need no extra headers for shutdown or a degraded state. */
+  /**
+   * Whether cached responses can be written unchanged. False while the server is shutting down or degraded, because
+   * both states add a header.
+   */
   get isPlain(): boolean {
     return this.canWriteDirect && !this.#options.ending() && this.#options.degraded?.() === undefined
   }
@@ -127,7 +133,7 @@ function headText(status: number, headers: HeaderList): string {
   return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'unknown'}\r\n${headerLines(headers)}`
 }
 
-/** @throws for an invalid header name or value, as node:http does */
+/** Serializes headers, one per line. @throws for an invalid header name or value, as node:http does */
 function headerLines(headers: HeaderList): string {
   let text = ''
   for (let at = 0; at < headers.length; at += 2) {

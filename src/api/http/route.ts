@@ -9,11 +9,11 @@ import type { ApiResponse } from './response.ts'
 /** Handler for a read operation: planned once per URL and served from cached bytes. */
 export interface ReadHandler {
   readonly kind: 'read'
-  /** @throws HanseError for invalid parameters */
+  /** Parses a request into a reusable read plan. @throws HanseError for invalid parameters */
   plan(request: PlanRequest): ReadPlan
 }
 
-/** Handler for any other request with a single response. */
+/** Handler that runs on every request and returns one complete response. */
 export interface CallHandler {
   readonly kind: 'call'
   run(request: ApiRequest): ApiResponse | Promise<ApiResponse>
@@ -50,7 +50,8 @@ export interface Route {
   /** Which of the `ns` and `partition` parameters to reject, matching Consul for this endpoint; both by default. */
   readonly rejectsParams?: 'namespace and partition' | 'partition' | 'nothing'
   /**
-   * Whether the handler reads `?ns=`. The header is still rejected, because a read plan depends only on the URL.
+   * Whether the handler reads `?ns=`. The `X-Consul-Namespace` header is rejected even then, because cached reads
+   * (`ReadPlan`) are built from the URL and do not see that header.
    */
   readonly readsNamespace?: true
 }

@@ -65,7 +65,7 @@ export function parseFastPathRequest(
   return { method, target, headers, body: chunk.subarray(bodyAt) }
 }
 
-/** @returns undefined if any header requires the slow path */
+/** Parses the header lines. @returns undefined if any header requires the slow path */
 function readHeaders(text: string, from: number, end: number): Map<string, string> | undefined {
   const headers = new Map<string, string>()
   for (let at = from; at < end; ) {

@@ -152,7 +152,10 @@ function nameIn({ rest }: { readonly rest: string }, kind: string): string {
   return rest
 }
 
-/** Returns the arguments for a consistent read in the primary, where policies, roles and global tokens are written. */
+/**
+ * Returns the arguments for a consistent read in the primary datacenter, where policies, roles and global tokens are
+ * written.
+ */
 function inPrimary({ endpoints }: RouteContext) {
   return { Datacenter: endpoints.primaryDatacenter, RequireConsistent: true }
 }

@@ -25,8 +25,9 @@ export function requestPermissions(
 }
 
 /**
- * Returns the call options for an operation that the recovery token may use. With that token, the call runs as an
- * internal call of the server and bypasses ACLs. The token is never forwarded, and is invalid for other datacenters.
+ * Returns the call options for an operation that accepts the agent recovery token. If the request has that token and
+ * targets the local datacenter, the call bypasses ACLs as an internal call, without the token. In other datacenters the
+ * recovery token is invalid.
  *
  * @param among - `ofFiles` accepts only recovery tokens from configuration files, not one set through the HTTP API
  */
@@ -53,8 +54,8 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
       need(await requestPermissions(context, request), request)
-      // The client may have disconnected while the primary resolved the token, and then nothing would ever close the
-      // stream.
+      // Do not start the stream if the client disconnected while the token was being resolved. The 'close' event has
+      // already fired, so the stream would never be cleaned up.
       if (response.closed) return
       closeOnRevocation(context, need, request, response)
       await handler.run(request, response)
@@ -69,8 +70,9 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
 }
 
 /**
- * Like `withAclCheck()`, but catches up with the store before checking permissions. Use it for changes to the agent or its
- * gossip pools, because those have no store transaction that would detect a revoked token.
+ * Like `withAclCheck()`, but first waits until this server has the store's latest ACL data. Use this function for
+ * changes to the agent or its gossip pools, because such changes run no store transaction that would detect a recently
+ * revoked token.
  */
 export function withLatestAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
   const done = call(async (request) => {

@@ -50,7 +50,10 @@ export function agentServiceJson(
   }
 }
 
-/** Converts a proxy like the catalog does, but omits an unset mode and the empty datacenter of a local upstream. */
+/**
+ * Converts a proxy's configuration to the catalog's JSON format, but omits an unset mode and the empty datacenter of a
+ * local upstream.
+ */
 function proxyJson(proxy: ConnectProxyConfig): unknown {
   const json = ProxyShape.toJson(proxy)
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return json

@@ -1,7 +1,8 @@
 /**
  * /v1/agent/service/:id, a blocking query on a content hash instead of an index.
  *
- * A proxy is returned with config entries merged in, which is how proxy launchers get its configuration.
+ * For a proxy, the response includes the settings from config entries. Programs that launch a proxy read its
+ * configuration from this route.
  */
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'

@@ -145,8 +145,8 @@ const SERVICE_BODY = { type: 'structs.ServiceDefinition', path: '.Alias' }
 const CHECK_BODY = { type: 'structs.CheckDefinition', path: '.Alias' }
 
 /**
- * Returns the ACL check for a registration, which is the same as for the catalog. The agent applies it to every record
- * that a definition produces, including a sidecar.
+ * Returns the ACL check for a registration, which is the same as for the catalog. The agent applies the ACL check to
+ * every record that a definition produces, including a sidecar.
  */
 const registrationAuthorizer =
   (permissions: AclPermissions): AuthorizeRegistration =>
@@ -198,7 +198,7 @@ function updateHandler(context: RouteContext, agent: AgentPort, need: AclCheck):
   })
 }
 
-/** `?enable=`. @throws HanseError BAD_PARAMETER */
+/** Parses the required boolean parameter `?enable=`. @throws HanseError BAD_PARAMETER */
 function enableOf(request: ApiRequest): boolean {
   const text = request.query.get('enable')
   if (text === null) throw apiError('BAD_PARAMETER', { text: 'Missing value for enable' })

@@ -13,7 +13,7 @@ import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
 
-/** Legacy Consul names of these tokens. */
+/** Maps Consul's legacy names of the agent's tokens to their current names. */
 const OLD_NAMES: ReadonlyMap<string, string> = new Map([
   ['acl_token', 'default'],
   ['acl_agent_token', 'agent'],
@@ -22,7 +22,10 @@ const OLD_NAMES: ReadonlyMap<string, string> = new Map([
   ['acl_replication_token', 'replication'],
 ])
 
-/** @param set - returns false for a kind of token that does not exist */
+/**
+ * Returns the route that sets an agent token.
+ * @param set - stores the token, and returns false for a kind of token that does not exist
+ */
 export function agentTokenRoutes(
   context: RouteContext,
   agent: AgentPort,

@@ -168,13 +168,17 @@ function metricsHandler(context: RouteContext, agent: AgentPort, snapshot: () =>
   return call(async (request) => {
     if (!isForPrometheus(request)) return jsonResponse(snapshot(), request.pretty)
     if (agent.prometheusRetentionMs <= 0) return PROMETHEUS_OFF
-    // The traffic series name services, which `agent:read` alone does not reveal.
+    // Filter the traffic metrics by the token's permissions. Their labels contain service names, and `agent:read` alone
+    // does not grant access to service names.
     const { allows } = await requestPermissions(context, request)
     return prometheusResponse(prometheusText(agent.metrics) + agent.trafficMetrics(allows))
   })
 }
 
-/** Prometheus requests its format in the Accept header, so its scrape configuration needs no parameter. */
+/**
+ * Returns whether the client wants the Prometheus format. The Accept header that Prometheus sends is enough, so a
+ * scrape configuration does not need `?format=prometheus`.
+ */
 function isForPrometheus(request: ApiRequest): boolean {
   if (request.query.get('format') === 'prometheus') return true
   return request.header('accept')?.includes('application/openmetrics-text') === true

@@ -30,7 +30,8 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
     if (caller.kind !== 'service') return shown(false, 'The caller is not a service')
     const { IssuerPolicy } = await endpoints.call(connectCa.roots, DCSpecificRequest.of(), { internal: true })
     const datacenter = foldCase(caller.datacenter)
-    // A former member's own services may still call each other.
+    // Never treat the local datacenter as revoked: after a datacenter is removed from the federation, its services may
+    // still call each other.
     const isRevoked =
       datacenter !== endpoints.datacenter && IssuerPolicy?.RevokedDatacenters?.map(foldCase).includes(datacenter)
     if (isRevoked) return shown(false, `Datacenter "${datacenter}" is no longer a member of the federation`)
@@ -53,7 +54,7 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
   return [{ pattern: '/v1/agent/connect/authorize', methods: { POST: authorize } }]
 }
 
-/** @throws HanseError CLIENT_IDENTITY_INVALID */
+/** Parses the SPIFFE ID of the client certificate. @throws HanseError CLIENT_IDENTITY_INVALID */
 function parseClientIdentity(uri: string): SpiffeId {
   try {
     return parseSpiffeId(uri)

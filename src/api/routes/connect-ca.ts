@@ -35,7 +35,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {
-      // Proxies of every Hanse version fetch their proxy config from this path.
+      // This path must not change, because proxies of every Hanse version fetch their proxy config from it.
       pattern: '/v1/internal/proxy-snapshot/',
       methods: { GET: proxyConfigHandler(context, agent), DELETE: proxyStoppingHandler(agent) },
     },
@@ -90,7 +90,8 @@ function configureHandler(context: RouteContext): Handler {
 const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(permissions, rest)
 
 /**
- * Serves a proxy config, blocking on the hash of the config that the proxy already has. The agent does the ACL check.
+ * Serves a proxy config. With `?hash=`, the request blocks until the config's hash differs from that value. The agent
+ * does the ACL check.
  *
  * The path contains the proxy's service ID, which is looked up on this agent's node or on the node named by `?node`.
  * With `?kind=mesh-gateway` the path contains the service name of a mesh gateway instead, because a gateway gets its

@@ -42,7 +42,10 @@ function getHandler(context: RouteContext): Handler {
   })
 }
 
-/** Like GET, with overrides in the body. It is rarely used, so the response is not cached. */
+/**
+ * Compiles a discovery chain with the overrides in the request body. This request is rarely used, so the response is
+ * not cached.
+ */
 function postHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const { query, pretty } = request
@@ -61,7 +64,7 @@ function postHandler(context: RouteContext): Handler {
 
 type Overrides = Pick<DiscoveryChainRequest, 'OverrideConnectTimeout' | 'OverrideProtocol' | 'OverrideMeshGateway'>
 
-/** @throws HanseError BAD_OVERRIDES, OVERRIDE_GATEWAY_MODE */
+/** Parses the overrides in a POST body. @throws HanseError BAD_OVERRIDES, OVERRIDE_GATEWAY_MODE */
 function overridesIn(text: string): Overrides {
   const body = fieldsOf(text.trim() === '' ? {} : parsed(text))
   const Mode = String(fieldsOf(body.get('overridemeshgateway')).get('mode') ?? '')

@@ -52,7 +52,7 @@ function fireHandler(context: RouteContext): Handler {
   })
 }
 
-/** @throws EVENT_INVALID with Consul's text */
+/** Parses and validates an event's node, service and tag filters. @throws EVENT_INVALID with Consul's text */
 function checkedFilters(query: URLSearchParams) {
   const filter = (parameter: string) => {
     const pattern = query.get(parameter) ?? ''

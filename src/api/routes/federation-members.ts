@@ -1,5 +1,6 @@
 /**
- * /v1/federation/members, /v1/federation/evict and /v1/federation/leave: lists the members, and removes one.
+ * /v1/federation/members, /v1/federation/evict and /v1/federation/leave: routes that list the federation's datacenters
+ * and remove a datacenter from the federation.
  */
 import { DCSpecificRequest, FederationMembers, RemovedMember, RemoveMemberBody, RemoveMemberRequest } from '#codec'
 import { listMembers } from '#federation'
@@ -10,7 +11,7 @@ import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
-/** The body has only the name of a datacenter. */
+/** Maximum size of the request body, which contains only a datacenter name. */
 const MAX_BODY_BYTES = 1024
 
 export function federationMemberRoutes(context: RouteContext): Route[] {
@@ -32,14 +33,18 @@ export function federationMemberRoutes(context: RouteContext): Route[] {
   ]
 }
 
-/** @param byDefault - the datacenter to remove if the body names none */
+/**
+ * Returns a handler that removes a datacenter from the federation.
+ * @param byDefault - the datacenter to remove if the request body does not specify one
+ */
 function removeHandler({ endpoints }: RouteContext, name: string, byDefault: string): Handler {
   return call(async (request) => {
     const body = await request.body(MAX_BODY_BYTES)
     const names = { type: 'structs.RemoveMemberBody', path: '' }
     const Member = (body.length === 0 ? '' : decodeBody(RemoveMemberBody, body, names).Datacenter) || byDefault
     if (Member === '') throw apiError('BAD_PARAMETER', { text: 'Missing Datacenter in the request body' })
-    // Otherwise `?dc=dc3` would remove the datacenter of the agent.
+    // `?dc=` does not select the datacenter to remove. Without this check, a leave request with `?dc=dc3` would remove
+    // the local datacenter instead of dc3.
     if (request.datacenter !== '' && request.datacenter !== endpoints.datacenter) {
       throw apiError('BAD_PARAMETER', { text: 'Invalid parameter ?dc: name the datacenter in the request body' })
     }

@@ -1,5 +1,7 @@
 /**
- * /v1/federation/replication-token and /v1/federation/exposed: a datacenter's tokens after a rotation.
+ * /v1/federation/replication-token and /v1/federation/exposed: routes used after a credential rotation. They return
+ * this datacenter's replication token, list the ACL objects that may be compromised, and apply the operator's decision
+ * about those objects.
  */
 import { DCSpecificRequest, ExposedObjects, ExposureDecision, ExposureRequest, ReplicationTokenBody } from '#codec'
 import { decideExposedOperation, listExposedOperation, replicationTokenOperation } from '#federation'

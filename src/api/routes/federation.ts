@@ -82,9 +82,9 @@ function trafficHandler(agent: AgentPort): Handler {
 }
 
 /**
- * Chooses the primary to replicate from, by cluster ID. A recovery token from this server's configuration or data
- * directory is accepted, because its holder controls the server. A recovery token set over HTTP is rejected, because
- * setting one requires only `agent:write`.
+ * Handles `federation follow-primary`, which selects the primary datacenter to replicate from by its cluster ID. A
+ * recovery token from this server's configuration or data directory is accepted, because its holder controls the
+ * server. A recovery token set over HTTP is rejected, because setting one requires only `agent:write`.
  */
 function followHandler(context: RouteContext): Handler {
   return call(async (request) => {

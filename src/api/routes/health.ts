@@ -102,15 +102,16 @@ function onlyPassing(request: PlanRequest): boolean {
 }
 
 /**
- * Replaces an instance's null tag and check lists with []. The federation state routes return the same records but
- * leave them null.
+ * Replaces an instance's null tag and check lists with []. The federation state routes return the same records with
+ * those lists still null.
  */
 export function withEmptyListsForNull(instance: CheckServiceNode): CheckServiceNode {
   return { ...instance, Service: instance.Service && withTags(instance.Service), Checks: instance.Checks ?? [] }
 }
 
 /**
- * `passing` is applied here instead of in the operation, because the servers of other datacenters may not support it.
+ * Lists a service's instances with their checks. The `?passing` filter is applied here instead of in the RPC operation,
+ * because the servers of other datacenters may not support the filter.
  */
 function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingress?: boolean }): Handler {
   return readRoute(context, {

@@ -34,7 +34,7 @@ export function intentionRoutes(context: RouteContext): Route[] {
   ]
 }
 
-/** @throws HanseError PARAMETER_REQUIRED */
+/** Returns the value of a required query parameter. @throws HanseError PARAMETER_REQUIRED */
 function required(query: URLSearchParams, name: string): string {
   const value = query.get(name) ?? ''
   if (value === '') throw apiError('PARAMETER_REQUIRED', { name })
@@ -125,8 +125,8 @@ function putExact(context: RouteContext): Handler {
   return call(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
-    // Reject a body and a query parameter that name different source datacenters. Using either value could affect
-    // different source services than the client intended.
+    // Reject the request if the body and the query parameter specify different source datacenters. Using either value
+    // could affect different source services than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
       throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
     }

@@ -1,5 +1,6 @@
 /**
- * The routes with which a datacenter joins by invitation, and the export of the servers' CA for the federation secret.
+ * Routes for joining a federation by invitation. Another route exports the server TLS CA, which is part of the
+ * federation secret.
  */
 import {
   GrantBody,
@@ -19,7 +20,7 @@ import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Enough for an invitation, or for the longest list of prefixes. */
+/** Maximum request body size. It fits an invitation, or a grant with the longest allowed list of name prefixes. */
 const MAX_BODY_BYTES = 32 * 1024
 
 async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {
@@ -27,7 +28,7 @@ async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Prom
 }
 
 export function invitationRoutes({ endpoints }: RouteContext): Route[] {
-  /** The federation owns these operations, and registers them with the endpoints. */
+  /** Calls an operation by name. These operations are defined in federation/, which registers them at runtime. */
   const run = (name: string, args: object, request: ApiRequest) => {
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)

@@ -1,5 +1,6 @@
 /**
- * /v1/internal/kubernetes-secrets: whether the controller's Secrets have kept up with a rotation.
+ * /v1/internal/kubernetes-secrets: records and reports whether the Kubernetes controller has updated its Secrets after
+ * a credential rotation.
  */
 import { SecretsCheck, SecretsCheckRequest, SecretsStatus, SecretsStatusRequest } from '#codec'
 import { secretsCheckOperation, secretsStatusOperation } from '#federation'

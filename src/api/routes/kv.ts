@@ -60,7 +60,7 @@ function getOne(context: RouteContext) {
   })
 }
 
-/** An empty value is null in JSON. */
+/** Replaces an empty value with null for the JSON response. */
 function shown(entry: DirEntry): DirEntry {
   return entry.Value !== null && entry.Value.length === 0 ? { ...entry, Value: null } : entry
 }
@@ -99,7 +99,7 @@ function getKeys(context: RouteContext) {
   })
 }
 
-/** @throws HanseError BAD_PARAMETER, naming the mutually exclusive parameters */
+/** Rejects a request that has more than one of the parameters in `names`. @throws HanseError BAD_PARAMETER */
 function rejectConflictingFlags(query: URLSearchParams, names: readonly string[]): void {
   const present = names.filter((name) => query.has(name)).sort()
   if (present.length < 2) return
@@ -164,7 +164,7 @@ function deleteHandler(context: RouteContext): Handler {
   })
 }
 
-/** @returns whether the operation's condition was met */
+/** Applies a KV write. @returns whether the write's condition (check-and-set, lock or unlock) was met */
 function apply(context: RouteContext, request: ApiRequest, Op: string, DirEnt: DirEntry): Promise<boolean> {
   return context.endpoints.call(kvs.apply, KVSRequest.of({ Datacenter: request.datacenter, Op, DirEnt }), request)
 }

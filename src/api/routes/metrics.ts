@@ -60,7 +60,10 @@ function deviation(count: number, sum: number, sumOfSquares: number): number {
   return Math.sqrt(Math.max(0, (count * sumOfSquares - sum * sum) / (count * (count - 1))))
 }
 
-/** Formats the dump that a signal writes to standard error: one line per metric, with the label values in its name. */
+/**
+ * Formats the metrics dump that the agent writes to standard error when it receives a signal: one line per metric, with
+ * the label values in its name.
+ */
 export function metricsDump(metrics: Metrics, wallMs: number): string {
   const line = (kind: string, { name, labels }: Series, values: string) =>
     `[${stampOf(wallMs)}][${kind}] '${[name, ...Object.values(labels)].join('.')}': ${values}`
@@ -86,7 +89,7 @@ export function metricsDump(metrics: Metrics, wallMs: number): string {
 /** The same quantiles as Consul, which dashboards rely on. */
 const QUANTILES = ['0.5', '0.9', '0.99']
 
-/** Prometheus text exposition format, version 0.0.4. */
+/** Formats the metrics in the Prometheus text exposition format, version 0.0.4. */
 export function prometheusText(metrics: Metrics): string {
   const lines: string[] = []
   const typed = new Set<string>()

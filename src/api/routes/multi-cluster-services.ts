@@ -1,5 +1,6 @@
 /**
- * /v1/internal/multi-cluster-services: the exports that the controller publishes, and the imports that it reads.
+ * /v1/internal/multi-cluster-services: the Kubernetes controller publishes ServiceExports and reads ServiceImports
+ * through this route.
  */
 import { DCSpecificRequest, MultiClusterServices, ServiceExportsRequest } from '#codec'
 import { catalog } from '#endpoints'
@@ -10,7 +11,10 @@ import { call, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 const BODY = { type: 'structs.ServiceExportsRequest', path: 'ServiceExportsRequest' }
-/** JSON needs up to six bytes for a character of an annotation, so one valid export can exceed the usual limit. */
+/**
+ * Maximum request body size. Even one valid ServiceExport can be large, because JSON escaping takes up to six bytes for
+ * each character of an annotation.
+ */
 const MAX_BODY_BYTES = 2 * 1024 * 1024
 
 export function multiClusterServicesRoute(context: RouteContext): Route {

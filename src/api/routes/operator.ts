@@ -27,7 +27,7 @@ import { call, type Handler, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const SERF_STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
-/** The status when any server is unhealthy. Load balancers and scripts check only the status. */
+/** The HTTP status when any server is unhealthy. Load balancers and scripts check only the status, not the body. */
 const UNHEALTHY = 429
 const names = {
   type: 'api.AutopilotConfiguration',

@@ -9,7 +9,7 @@ import { decodeBody } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 
-/** A busy upstream takes about 2 kB. */
+/** Maximum size of a traffic report. Each busy upstream adds about 2 kB to a report. */
 const MAX_REPORT_BYTES = 1024 * 1024
 
 export function proxyTrafficRoute(agent: AgentPort): Route {

@@ -101,7 +101,7 @@ async function readOne(context: RouteContext, request: ApiRequest): Promise<ApiR
   return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
 }
 
-/** @throws HanseError BAD_PARAMETER */
+/** Parses the parameters of an execute or explain request. @throws HanseError BAD_PARAMETER */
 function executeArgs(
   { endpoints, agentNode }: RouteContext,
   request: ApiRequest,

@@ -24,10 +24,13 @@ export type ReadTarget = ReadOptions & { readonly Datacenter: string; readonly T
 
 export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
-  /** @throws HanseError for invalid parameters */
+  /** Builds the operation's arguments from the request. @throws HanseError for invalid parameters */
   readonly args: (request: PlanRequest, target: ReadTarget) => A & QueryOptions & { readonly Datacenter: string }
   readonly present: (reply: R & QueryMeta, request: PlanRequest) => ReadResponseContent
-  /** Distinguishes routes and parameters that render the same reply differently. */
+  /**
+   * The cache key of the rendered response. It distinguishes routes and parameters that render the same reply
+   * differently.
+   */
   readonly format: string | ((request: PlanRequest) => string)
 }
 

@@ -8,11 +8,11 @@ import { jsonResponse } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** The body has a target, a digest and a token. */
+/** Maximum size of the request body, which contains a rotation target, a digest and a token. */
 const MAX_BODY_BYTES = 4 * 1024
 
 export function rotationRoutes({ endpoints }: RouteContext): Route[] {
-  /** The federation owns these operations, and registers them with the endpoints. */
+  /** Calls an operation by name. These operations are defined in federation/, which registers them at runtime. */
   const respond = async (name: string, args: RotationStatusRequest | RotateRequest, request: ApiRequest) => {
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)

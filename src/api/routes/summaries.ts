@@ -22,7 +22,10 @@ import type { Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const SIDECAR_KIND = 'connect-proxy'
-/** A sidecar's name and ID are those of its service instance with this suffix, unless it was registered separately. */
+/**
+ * Appended to a service instance's name and ID to form its sidecar's name and ID. A separately registered sidecar may
+ * be named differently.
+ */
 const SIDECAR_SUFFIX = '-sidecar-proxy'
 
 interface CheckCounts {
@@ -38,7 +41,10 @@ interface Called {
 
 interface ServiceSummary extends CheckCounts {
   readonly Name: string
-  /** The Kubernetes namespace that qualifies the name. Omitted for any other name, even if the name contains `_`. */
+  /**
+   * The Kubernetes namespace in `Name`. Omitted if `Name` is not namespace-qualified, even if it happens to contain the
+   * separator `_`.
+   */
   readonly Namespace?: string
   readonly Kind: string
   readonly Tags: readonly string[]
@@ -155,7 +161,7 @@ function summarizeNode({ ID, Node, Address, Meta, Services, Checks }: NodeInfo):
   }
 }
 
-/** Marks a catalog node that stands for a Kubernetes node. */
+/** Returns `IsSyntheticNode: true` for a catalog node that represents a Kubernetes node. */
 function syntheticMark(nodeMeta: NodeInfo['Meta'] | undefined): object {
   return nodeMeta?.['synthetic-node'] === 'true' ? { IsSyntheticNode: true } : {}
 }

@@ -1,7 +1,8 @@
 /**
  * /v1/internal/traffic: the observed traffic between services, in all datacenters.
  *
- * Every server gives the same answer, so `?dc=` has no effect, and `?datacenter=` is a filter.
+ * Every server reports on the whole federation, so `?dc=` has no effect. `?datacenter=` filters the results instead of
+ * routing the request.
  */
 import { NAMESPACE_SEPARATOR, parseDuration, qualifiedName } from '#base'
 import { TrafficRequest, TrafficSeries, TrafficSummary } from '#codec'
@@ -32,7 +33,7 @@ export function trafficRoutes({ endpoints }: RouteContext): Route[] {
   ]
 }
 
-/** @throws HanseError BAD_PARAMETER */
+/** Parses the query parameters of a traffic request. @throws HanseError BAD_PARAMETER */
 function queryOf({ query }: ApiRequest): TrafficRequest {
   const windowNs = parseDuration(query.get('window') || DEFAULT_WINDOW)
   if (windowNs === undefined || windowNs < 0) {
@@ -55,7 +56,10 @@ function queryOf({ query }: ApiRequest): TrafficRequest {
   })
 }
 
-/** Returns 0 for the present. @throws HanseError BAD_PARAMETER */
+/**
+ * Parses `?end=` into Unix milliseconds. Returns 0, which means now, if the parameter is empty.
+ * @throws HanseError BAD_PARAMETER
+ */
 function endOf(text: string): number {
   if (text === '') return 0
   const ms = /^\d{1,15}$/.test(text) ? Number(text) : RFC_3339.test(text) ? Date.parse(text) : Number.NaN

@@ -74,7 +74,7 @@ function chainHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-/** @throws BAD_PARAMETER */
+/** Returns the value of a required query parameter. @throws BAD_PARAMETER */
 function required(query: URLSearchParams, name: string): string {
   const value = query.get(name)
   if (!value) throw apiError('BAD_PARAMETER', { text: `Missing parameter "${name}"` })

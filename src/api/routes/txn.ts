@@ -1,5 +1,6 @@
 /**
- * /v1/txn: atomic transactions. The response to a read-only transaction includes freshness headers.
+ * /v1/txn: atomic transactions. The response to a read-only transaction includes the known-leader and last-contact
+ * headers.
  *
  * As in Consul, session operations are available over RPC but not in the HTTP API.
  */
@@ -59,7 +60,7 @@ function txnResponse(
   return errors === null || errors.length === 0 ? made : { ...made, status: CONFLICT }
 }
 
-/** @throws HanseError TXN_BODY, TXN_TOO_LARGE */
+/** Parses the operations in a transaction's request body. @throws HanseError TXN_BODY, TXN_TOO_LARGE */
 function operationsOf(body: string): readonly TxnOp[] {
   let items: unknown
   try {

@@ -22,7 +22,10 @@ import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 import { SIDECAR_SERVICE_KIND, summarize } from './ui-summary.ts'
 
-/** @param domain - the DNS domain of ingress gateway service names */
+/**
+ * Returns the catalog routes for Consul's web interface.
+ * @param domain - the DNS domain, used to build names such as `web.ingress.dc1.consul`
+ */
 export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] {
   const services = readRoute(context, {
     operation: internal.serviceDump,
@@ -136,7 +139,10 @@ function summarizeGatewayServices(dump: NonNullable<IndexedServiceDump['Dump']>,
   })
 }
 
-/** Returns the addresses at which an ingress listener serves a service: its hosts, or else its DNS name. */
+/**
+ * Returns the addresses at which an ingress listener serves a service: the configured hosts or, if there are none, the
+ * service's ingress DNS name.
+ */
 function addressesOf({ Hosts, Port }: GatewayService, dnsName: string): readonly string[] {
   const hosts = Hosts === null || Hosts.length === 0 ? [dnsName] : Hosts
   return hosts.map((host) => `${host}:${Port}`)

@@ -11,7 +11,7 @@ import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
 const ID_BYTES = 2
 const MAX_QUESTION_BYTES = 320
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
-/** Approximate size of a cache entry, and of each of its buffers, without their contents. */
+/** Approximate memory overhead of one object. It is counted once per cache entry and once per buffer in the entry. */
 const OBJECT_BYTES = 192
 /**
  * The number of differently shuffled variants that are cached for a load-balanced answer. One variant is regenerated

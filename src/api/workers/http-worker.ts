@@ -238,7 +238,7 @@ class ClientConnection {
     if (socket.readableEnded) this.#main.end()
     else socket.on('end', () => this.#main.end())
     socket.on('close', () => this.#main.destroy())
-    // The main thread never half-closes a connection.
+    // Listening for 'close' is enough, because the main thread never half-closes a connection.
     this.#main.on('close', () => {
       socket.setTimeout(unreadTimeoutMs)
       socket.destroySoon()
@@ -268,7 +268,10 @@ class ClientConnection {
     return this.#isAtStart && this.#received === this.#settled.written && !this.#socket.writableNeedDrain
   }
 
-  /** @returns the bytes of the last request, if it arrived in one chunk and no other request has arrived since */
+  /**
+   * Handles the main thread's notice that it has served all of this connection's requests.
+   * @returns the bytes of the last request, if it arrived in one chunk and no other request has arrived since
+   */
   onResponded({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
     if (read !== this.#sent) return undefined
     this.#settled = { read, written }

@@ -5,8 +5,8 @@
  * retried. The acknowledgement is needed because libuv silently accepts and closes connections when the process is out
  * of file descriptors.
  *
- * The acknowledgement is a secret value. If the socket file were removed from the temporary directory, another user
- * could otherwise recreate it and pose as the main thread.
+ * The acknowledgement is a secret value that authenticates the main thread. Without it, another local user could
+ * impersonate the main thread by recreating a socket file that was removed from the temporary directory.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, codeOf } from '#base'
@@ -98,7 +98,8 @@ export class MainThreadConnector {
     }
     if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= LINK_RETRY_TIMEOUT_MS) {
       this.#post({ kind: 'rejected', code })
-      // Closing with unread input would reset the connection and could discard the response.
+      // Drain the client's input first. Closing with unread input would reset the connection and could discard the
+      // response.
       client.resume().end(UNAVAILABLE_RESPONSE)
       this.#clock.after(LINGER_MS, () => client.destroy())
       return

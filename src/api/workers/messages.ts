@@ -45,7 +45,7 @@ export interface SharedResponse {
   readonly cacheHandle: CacheHandle
   /**
    * The status line and headers, except Date and the connection headers. The text is split in two if the worker must
-   * insert the current value of the staleness header.
+   * insert the current value of the `X-Consul-Lastcontact` header.
    */
   readonly head: readonly [string] | readonly [string, string]
   /** The body's location in shared memory, while the entry is valid. */

@@ -138,7 +138,10 @@ test('worker threads stop before their connections exhaust the file descriptors,
   await expectServed(port, 8)
 })
 
-/** A link whose main thread closes connections unread while `isFull()`, as libuv does without file descriptors. */
+/**
+ * Connects to a fake main thread that closes connections without reading them while `isFull()` is true, as libuv does
+ * when it runs out of file descriptors.
+ */
 async function linkToFullServer(context: TestContext, isFull: () => boolean) {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   const socket = { path: join(directory, 'socket'), secret: 'secret' }

@@ -14,7 +14,7 @@ import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
 const YOUNG_GENERATION_MB = 3
 
 export type ForwardedDatagram = FromWorker & { readonly kind: 'datagram' }
-/** Messages that the worker's owner handles. */
+/** The messages from a worker thread that `WorkerHandle` passes on to the worker pool. */
 export type WorkerEvent = FromWorker & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
 
 export class WorkerHandle {
@@ -57,7 +57,7 @@ export class WorkerHandle {
     this.#started.promise.catch(() => {})
   }
 
-  /** Rejects if the worker cannot listen. */
+  /** Resolves once the worker listens on its ports, and rejects if it cannot. */
   get started(): Promise<void> {
     return this.#started.promise
   }

@@ -22,7 +22,7 @@ const serve = serversWithWorkers()
 test('a write on one connection is visible on every other connection, on any thread', async () => {
   const { port, readers } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 4 }, () => open(port)))
-  // The kernel chooses the thread of a connection, and may leave the workers with few.
+  // The kernel decides which thread accepts each connection, so the worker threads may get only a few.
   while (connections.length < 12) connections.push(await openAtWorker(port, readers, get('/v1/catalog/nodes')))
   const random = seededRandom(1)
   for (let version = 0; version < 60; version++) {

@@ -13,7 +13,7 @@ import type { MainSocket, SharedResponse, ToWorker } from './messages.ts'
 import { listenPrivately, type PrivateSocket } from './private-socket.ts'
 import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './worker-handle.ts'
 
-/** How often the staleness is published to workers and their hit counts are collected. */
+/** How often the main thread publishes the age of its data to the workers and collects their cache hit counts. */
 const PUBLISH_INTERVAL_MS = 250
 /** Maximum size of a body that is shared with workers. A larger response would evict too many others. */
 const MAX_SHARED_BODY_BYTES = 8 * 1024 * 1024
@@ -133,7 +133,10 @@ export class WorkerPool {
     }
   }
 
-  /** Invalidates all shared responses, because the permissions of requests without a token have changed. */
+  /**
+   * Invalidates all responses that the workers have cached. Called when the permissions of requests without a token
+   * change.
+   */
   invalidateAll(): void {
     this.#cache?.invalidateAll()
   }
@@ -374,7 +377,7 @@ export class WorkerPool {
     const found = dns.respond(message, 'udp', query.address)
     const answer = found instanceof Promise ? await found.catch(() => undefined) : found
     if (worker.isDraining) {
-      // The worker's socket may be closed by now.
+      // Send the answer from the main thread, because a draining worker may already have closed its socket.
       if (answer !== undefined) dns.send(answer, query)
       worker.post({ kind: 'datagram', id: query.id, answer: undefined, shared: undefined })
       return
@@ -388,7 +391,7 @@ export class WorkerPool {
   }
 }
 
-/** Splits a response head at the value of the staleness header. */
+/** Splits a response head at the value of `X-Consul-Lastcontact`, so that a worker can insert the current value. */
 function splitAtAge(head: string): SharedResponse['head'] {
   const at = head.indexOf(AGE_HEADER)
   if (at === -1) return [head]
