@@ -21,7 +21,7 @@ const TABLE_SLOTS = 16_384
 const TABLE_MASK = TABLE_SLOTS - 1
 const EMPTY = -1
 
-// `tableKeys` and the table declared after it are scratch space for one synchronous call. Reusing them saves a 64 KiB
+// `tableKeys` and `tableCodes` are scratch space for one synchronous call. Reusing them saves a 64 KiB
 // allocation per datagram.
 const tableKeys = new Int32Array(TABLE_SLOTS)
 const tableCodes = new Uint16Array(TABLE_SLOTS)

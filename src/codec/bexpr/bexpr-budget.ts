@@ -1,6 +1,6 @@
 /**
- * The work budget of a filter. Any client that may list records may also send a filter, and the filter blocks the event
- * loop while it runs.
+ * Limits the CPU time of a `?filter=` expression. The limit is needed because any client that may list records may also
+ * send a filter, and the filter blocks the event loop while it runs.
  *
  * Steps are counted across all records of one list. A step is one comparison, or one character read by a regular
  * expression: about 20 ns.
@@ -31,7 +31,7 @@ export class FilterBudget {
     this.#limit = limit
   }
 
-  /** @throws HanseError FILTER_TOO_COSTLY */
+  /** Charges `steps` to the budget. @throws HanseError FILTER_TOO_COSTLY if the limit is exceeded */
   take(steps: number): void {
     if (!this.tryTake(steps)) throw filterError('FILTER_TOO_COSTLY', { limit: this.#limit })
   }

@@ -37,7 +37,10 @@ export type FilterNode =
       readonly value: string
     }
 
-/** @throws FilterSyntaxError with the text that follows `Failed to create boolean expression evaluator: ` */
+/**
+ * Parses a filter expression into a syntax tree.
+ * @throws FilterSyntaxError with the text that follows `Failed to create boolean expression evaluator: `
+ */
 export function parseFilter(text: string): FilterNode {
   if (text.length > MAX_FILTER_CHARACTERS) {
     throw new FilterSyntaxError(`filter of ${text.length} characters is longer than ${MAX_FILTER_CHARACTERS}`)
@@ -138,7 +141,7 @@ class FilterParser {
     return inner && this.#literal(')') ? inner : undefined
   }
 
-  /** `selector operator [value]`, or `value [not] in selector`. */
+  /** Parses a comparison: `selector operator [value]`, or `value [not] in selector`. */
   #match(): FilterNode | undefined {
     const start = this.#at
     const selector = this.#pointer() ?? this.#selector()
@@ -172,7 +175,7 @@ class FilterParser {
     return undefined
   }
 
-  /** `A.B`, `A["b"]`; a number may follow a dot. */
+  /** Parses a selector such as `A.B`, `A["b"]` or `A.0`. */
   #selector(): string[] | undefined {
     const first = this.#pattern(SELECTOR_PART, '[a-zA-Z]')
     if (first === undefined) return undefined
@@ -200,7 +203,7 @@ class FilterParser {
     return key !== undefined && this.#literal(']') ? key : undefined
   }
 
-  /** `"/A/b"`: a JSON pointer, with `~1` for a slash and `~0` for a tilde. */
+  /** Parses a JSON pointer such as `"/A/b"`, with `~1` for a slash and `~0` for a tilde. */
   #pointer(): string[] | undefined {
     if (this.#text[this.#at] !== '"' || this.#text[this.#at + 1] !== '/') return undefined
     const start = this.#at

@@ -138,7 +138,7 @@ function fieldOf(field: FilterField, name: string): FilterField | undefined {
   return Object.hasOwn(field, '*') ? field['*'] : undefined
 }
 
-/** Returns an operator's result for a missing value: only the negated operators are true. */
+/** Returns whether an operator matches a missing value. Only the negated operators and `is empty` do. */
 function isNegatedOperator(operator: FilterOperator): boolean {
   return operator === 'Not Equal' || operator === 'Not In' || operator === 'Not Matches' || operator === 'Is Empty'
 }

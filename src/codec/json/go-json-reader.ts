@@ -218,7 +218,10 @@ class JsonReader {
     return value
   }
 
-  /** Offsets are requested in ascending order, so each line is counted only once. */
+  /**
+   * Converts an offset to a line and column. Offsets are requested in ascending order, so each line is counted only
+   * once.
+   */
   #position(offset: number): Position {
     for (let next = this.#text.indexOf('\n', this.#lineStart); next !== -1 && next < offset; ) {
       this.#line++

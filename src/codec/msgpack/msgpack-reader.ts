@@ -197,7 +197,7 @@ export class MsgpackReader {
   string(): string {
     const length = this.#rawLength(false)
     const at = this.#take(length)
-    // Fast path for empty strings, which most string fields of a record are.
+    // Fast path: most string fields of a record are empty.
     return length === 0 ? '' : this.buffer.toString('utf8', at, at + length)
   }
 

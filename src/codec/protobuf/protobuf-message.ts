@@ -34,7 +34,7 @@ export interface ProtobufMessage<T> {
   encode(value: T): Buffer
   /** Appends the message's fields to `writer`. */
   write(writer: ProtobufWriter, value: T): void
-  /** @throws HanseError PROTOBUF_TRUNCATED, PROTOBUF_INVALID */
+  /** Decodes a message. @throws HanseError PROTOBUF_TRUNCATED, PROTOBUF_INVALID */
   decode(bytes: Uint8Array, depth?: number): T
 }
 

@@ -20,7 +20,7 @@ export const MAX_PROTOBUF_MESSAGES = 1_000_000
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 const MAX_UINT32 = 2 ** 32 - 1
-/** The tag of field number 1. */
+/** The smallest valid tag: field number 1 with wire type 0. */
 const MIN_TAG = 8
 const MAX_VARINT_BYTES = 10
 /** A varint of up to this length has at most 28 bits. */
@@ -139,7 +139,7 @@ export class ProtobufReader {
     return bytes.toString('utf8')
   }
 
-  /** @throws PROTOBUF_INVALID if the field's wire type differs from `wanted` */
+  /** Checks a field's wire type. @throws PROTOBUF_INVALID if `found` differs from `wanted` */
   expect(field: number, found: number, wanted: number): void {
     if (found !== wanted) throw this.#invalid(`wire type ${found} in field ${field}`)
   }

@@ -7,7 +7,10 @@ import { FilterBudget } from '../bexpr/bexpr-budget.ts'
 import { meteredMatcher } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 
-/** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */
+/**
+ * Size limits for a pattern, chosen so that Envoy can compile it. With its default memory limit of 8 MiB, C++ RE2 fails
+ * at about 700,000 instructions.
+ */
 const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
 
 /**

@@ -51,7 +51,7 @@ interface ParseOptions {
   readonly cacheBytes?: number
 }
 
-/** @throws RegexCompileError */
+/** Parses a pattern and checks its size, without compiling it. @throws RegexCompileError */
 export function parseRegex(pattern: string, { limits, work, whole = false, cacheBytes }: ParseOptions): ParsedRegex {
   if (pattern.length > limits.characters) throw new RegexCompileError('expression too long')
   if (!work.tryTake(parseSteps(pattern))) throw new RegexCompileError('expression too large')

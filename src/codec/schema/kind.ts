@@ -23,7 +23,7 @@ export interface Kind<T> {
   write(writer: MsgpackWriter, value: T): void
   read(reader: MsgpackReader, depth: number): T
   toJson(value: T): Json
-  /** @throws HanseError JSON_TYPE naming `path` */
+  /** Converts parsed JSON to a typed value. @throws HanseError JSON_TYPE, with `path` in the message */
   fromJson(json: unknown, path: string, options: JsonReadOptions): T
   readonly traits?: FieldTraits
   /** The inner structure, for code that introspects schemas: an object's fields, or the item kind of a list or map. */

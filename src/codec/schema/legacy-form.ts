@@ -24,8 +24,8 @@ export interface LegacyForm<T> {
  * Wraps a struct so that msgpack and JSON carry both the downgraded and the full value whenever a downgrade is needed.
  * Decoding always yields the full value.
  *
- * @param forms - one per feature, newest first. Each downgrades the result of the previous one, so every version finds
- *   the fullest value that it can interpret.
+ * @param forms - one downgrade per feature, newest feature first. The downgrades are applied in sequence and every
+ *   intermediate result is sent, so each software version reads the most complete value that it supports.
  */
 export function withLegacyForm<T extends object>(plain: Struct<T>, ...forms: readonly LegacyForm<T>[]): Struct<T> {
   const kindOf = ({ field }: LegacyForm<T>) => plain.fields[field]!

@@ -1,9 +1,10 @@
 /**
- * Downgrades intentions with namespace wildcards for Consul and earlier Hanse versions, which would take `prod_*` for
- * the name of a service, and so would ignore a deny.
+ * Downgrades intentions with namespace wildcards for Consul and earlier Hanse versions. Those versions read `prod_*` as
+ * a literal service name, so they would not enforce a deny intention for the namespace.
  *
- * The result never allows a call that the original intentions deny. An allow with a namespace wildcard is omitted. Any
- * other such intention becomes a deny in which `*` replaces the namespace wildcard.
+ * The result never allows a call that the original intentions deny. An intention with a namespace wildcard is omitted
+ * if it allows calls unconditionally. In all other cases it becomes a deny intention, with `*` in place of the
+ * namespace wildcard.
  */
 import { foldCase, isNamespaceWildcard } from '#base'
 
@@ -16,9 +17,15 @@ export interface IntentionEnds {
 export interface NamespaceAccessors<T> {
   /** Returns an intention's source and destination, or undefined if its source is in a peered cluster. */
   endsOf(item: T): IntentionEnds | undefined
-  /** Whether the intention allows every call: it is no deny, and has neither L7 permissions nor a JWT requirement. */
+  /**
+   * Whether the intention allows every call: its action is allow, and it has neither L7 permissions nor a JWT
+   * requirement.
+   */
   allowsAll(item: T): boolean
-  /** Returns a deny for these ends, in all datacenters, to replace the intention. */
+  /**
+   * Returns the replacement for an intention: a deny intention with the given source and destination that applies in
+   * all datacenters.
+   */
   denied(item: T, ends: IntentionEnds): T
 }
 
@@ -27,8 +34,9 @@ const keyOf = ({ source, destination }: IntentionEnds): string =>
   JSON.stringify([foldCase(source), foldCase(destination)])
 
 /**
- * Replaces each intention that has a namespace wildcard in place, and omits the intentions that could override the
- * replacement although the original outranked them.
+ * Removes namespace wildcards from a list of intentions, preserving the order. An intention with such a wildcard is
+ * omitted or replaced by a deny intention for `*`. The replacement has a lower precedence than the original, so any
+ * intention that could now override it is omitted too.
  *
  * @returns undefined if no intention has a namespace wildcard
  */
@@ -45,7 +53,8 @@ export function downgradeNamespaceIntentions<T>(
     if (!ends || !hasWildcard(ends) || allowsAll(item)) continue
     const wider = { source: widened(ends.source), destination: widened(ends.destination) }
     if (!denials.has(keyOf(wider))) denials.set(keyOf(wider), { item, ends: wider })
-    // A namespace as the destination outranks every intention for the destination `*`, whatever its source.
+    // An intention with a destination such as `prod_*` takes precedence over every intention with the destination `*`.
+    // If its replacement denies all sources, those other intentions must therefore be omitted.
     deniesEverything ||= wider.source === '*' && isNamespaceWildcard(ends.destination)
   }
   const replacements = new Map([...denials.values()].map(({ item, ends }) => [item, denied(item, ends)]))

@@ -213,8 +213,9 @@ export type ACLBindingRuleListResponse = ReturnType<typeof ACLBindingRuleListRes
 export const ACLLoginParams = struct('ACLLoginParams', { AuthMethod: string, BearerToken: string, Meta: map(string) })
 export type ACLLoginParams = ReturnType<typeof ACLLoginParams.of>
 /**
- * Login meta key with which a pod that has qualified service names renounces the service identity that is named like
- * its ServiceAccount. That name belongs to the `default` namespace.
+ * Login metadata key that a pod sets if its service names are namespace-qualified. The pod's token then gets no service
+ * identity for the bare ServiceAccount name, because an unqualified name refers to a service in the `default`
+ * namespace.
  */
 export const NAMESPACED_LOGIN_META = 'hanse-namespaced'
 /** Exchanges the credential of an identity provider for a token. */

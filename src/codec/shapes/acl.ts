@@ -99,7 +99,9 @@ export const ACLKubernetesPod = struct('ACLKubernetesPod', {
 })
 export type ACLKubernetesPod = ReturnType<typeof ACLKubernetesPod.of>
 
-/** What a datacenter stores in place of a secret that it must not know (acl/token-keys.ts). */
+/**
+ * A hash and a public key that let a datacenter verify a token without knowing the token's secret (acl/token-keys.ts).
+ */
 const ACLTokenVerifier = struct('ACLTokenVerifier', { LookupHash: string, PublicKey: string })
 
 const tokenFields = {
@@ -111,15 +113,18 @@ const tokenFields = {
   ...identityLinks,
   Local: bool,
   AuthMethod: jsonOmitEmpty(string),
-  /** Hanse extension: the pod whose services the token can act as. Only a login sets it. */
+  /**
+   * Hanse extension: the pod that logged in to get this token. The token may act as that pod's services. Only a login
+   * can set this field.
+   */
   KubernetesPod: wireOmitEmpty(jsonOmitEmpty(pointer(ACLKubernetesPod))),
   ExpirationTime: jsonOmitEmpty(pointer(time)),
 }
 
-/** `ExpirationTTL` appears only in requests; a stored token has `ExpirationTime`. */
+/** The fields of an ACL token. `ExpirationTTL` appears only in requests; a stored token has `ExpirationTime`. */
 export const aclTokenFields = {
   ...tokenFields,
-  /** Hanse extension: set in a hashed replica, whose `SecretID` is empty. */
+  /** Hanse extension: set if the token was replicated without its secret. `SecretID` is then empty. */
   Verifier: wireOnly(wireOmitEmpty(pointer(ACLTokenVerifier))),
   ExpirationTTL: jsonOmitEmpty(ttl),
   CreateTime: time,

@@ -141,7 +141,7 @@ export const NodeService = struct('NodeService', {
   TaggedAddresses: jsonOmitEmpty(map(ServiceAddress)),
   Meta: map(string),
   Port: jsonOmitEmpty(int),
-  /** All ports of a multi-port service. The default port is also in `Port`. */
+  /** All ports of a multi-port service. The default port's number is repeated in `Port`. */
   Ports: wireOmitEmpty(jsonOmitEmpty(list(ServicePort))),
   SocketPath: jsonOmitEmpty(string),
   Weights: pointer(Weights),

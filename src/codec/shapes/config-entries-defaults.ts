@@ -153,7 +153,8 @@ const serviceDefaults = record('ServiceConfigEntry', {
   ...commonTrailingEntryFields,
 })
 const serviceDefaultsBytes = withLegacyForm(serviceDefaults, {
-  // A Consul secondary datacenter does not replicate entries that have this field.
+  // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
+  // `RateLimits` is set.
   field: 'RateLimits',
   fullField: 'RateLimitsOfInstances',
   downgrade: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),

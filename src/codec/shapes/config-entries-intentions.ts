@@ -100,12 +100,15 @@ const entry = record('ServiceIntentionsConfigEntry', {
 export const allowsEveryCall = ({ Action }: { readonly Action: string }, jwt: JwtRequirement | null): boolean =>
   Action === 'allow' && jwt === null
 
-/** Stands in for the sources of an entry that has only allows for namespaces. Consul requires at least one source. */
+/**
+ * A placeholder source, because Consul requires at least one source per entry. It is used when the downgrade removes
+ * all sources, which happens if each of them allows a namespace wildcard.
+ */
 const NO_SOURCE = { Name: 'unsupported-namespace-wildcard', Action: 'deny', Type: 'consul' }
 
 function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entry.of>) {
   const left = downgradeNamespaceIntentions(Sources, {
-    // legacy-intention-entries.ts downgrades destinations.
+    // Only sources are downgraded here. Namespace wildcards in destinations are handled in legacy-intention-entries.ts.
     endsOf: (source) => (source.Peer === '' ? { source: source.Name, destination: '' } : undefined),
     allowsAll: (source) => allowsEveryCall(source, JWT),
     denied: (source) => ({ ...source, Name: '*', Datacenter: '', Action: 'deny', Permissions: null }),

@@ -151,7 +151,7 @@ function readDuration(json: unknown, path: string, options: JsonReadOptions): Na
   return 0
 }
 
-/** Nanoseconds on the wire, "5s" in JSON; left out of JSON when zero. */
+/** A duration: nanoseconds on the wire, "5s" in JSON; left out of JSON when zero. */
 export const duration: Kind<Nanoseconds> = {
   ...lenient(schema.int64, readDuration),
   kindName: 'duration',

@@ -84,8 +84,9 @@ export const CASignRequest = struct('CASignRequest', {
   Datacenter: string,
   CSR: string,
   /**
-   * Hanse extension: the secondary can use an intermediate that has a subject. With `auto_encrypt`, earlier releases
-   * recognize the mesh's certificates by their empty issuer.
+   * Hanse extension: true if the requesting secondary datacenter supports an intermediate CA with a non-empty subject.
+   * Earlier releases do not set this flag, because their `auto_encrypt` code identifies mesh certificates by an empty
+   * issuer name.
    */
   AcceptsName: wireOnly(wireOmitEmpty(bool)),
   Token: string,

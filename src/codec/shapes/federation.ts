@@ -29,8 +29,9 @@ export const FederationState = struct('FederationState', {
    */
   Services: wireOnly(wireOmitEmpty(list(string))),
   /**
-   * Hanse extension: the ports and pods of Kubernetes Services. `Services` lists neither pods nor the Services with
-   * named ports, because an earlier release would take the pods for services and send all ports to one.
+   * Hanse extension: the ports and pods of Kubernetes Services. Pods and Services with named ports are left out of the
+   * `Services` field, because an earlier Hanse release would treat each pod as a service and route all of a Service's
+   * ports to a single port.
    */
   KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
   /** Hanse extension: the Services that the datacenter exports with Multi-Cluster Services. */
@@ -120,7 +121,10 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
   Service: string,
   Address: string,
   Passed: map(Passed),
-  /** Whether the bytes are those since the gateway's previous report, as Envoy counts them. */
+  /**
+   * True if the byte counts cover only the time since the gateway's previous report, which is how Envoy reports them.
+   * False if they are cumulative.
+   */
   IsDelta: bool,
   Token: string,
 })
@@ -135,7 +139,7 @@ export const FederationStateRequest = struct('FederationStateRequest', {
 })
 export type FederationStateRequest = ReturnType<typeof FederationStateRequest.of>
 
-/** Queries the federation state of `TargetDatacenter`, as stored in `Datacenter`. */
+/** Queries the federation state of `Datacenter`. The request is routed to `TargetDatacenter`. */
 export const FederationStateQuery = struct('FederationStateQuery', {
   Datacenter: string,
   TargetDatacenter: string,

@@ -1,17 +1,17 @@
 /**
  * Schemas of the Gateway API resources that the controller publishes to the servers of its datacenter.
  *
- * The controller has resolved all references and checked all grants. These records are not config entries and are
- * never replicated, so they can have features that Consul and earlier releases do not know.
+ * The controller has resolved all references and checked all ReferenceGrants. These records are not config entries and
+ * are never replicated, so they can have features that Consul and earlier releases do not know.
  */
 import { bool, float, int, list, pointer, string, struct } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A condition on a path, a header or a query parameter. */
 export const GatewayValueMatch = struct('GatewayValueMatch', {
-  /** Empty for a path. */
+  /** The name of the header or query parameter. Empty for a path match. */
   Name: string,
-  /** `exact` or `regex`. For a path also `prefix`, which matches whole segments. */
+  /** The match type: `exact`, `regex` or, for paths only, `prefix`. A prefix matches whole path segments. */
   Type: string,
   Value: string,
 })
@@ -40,13 +40,13 @@ export type GatewayHeaderFilter = ReturnType<typeof GatewayHeaderFilter.of>
 
 /** Replaces the path in a rewrite or a redirect. */
 export const GatewayPathChange = struct('GatewayPathChange', {
-  /** `full`, or `prefix` for the matched prefix. */
+  /** `full` replaces the whole path, and `prefix` replaces only the matched prefix. */
   Type: string,
   Value: string,
 })
 export type GatewayPathChange = ReturnType<typeof GatewayPathChange.of>
 
-/** Responds with a redirect. An empty field keeps that part of the request. */
+/** Responds with a redirect. If a field is empty, that part of the request's URL is left unchanged. */
 export const GatewayRedirect = struct('GatewayRedirect', {
   Scheme: string,
   Hostname: string,
@@ -62,33 +62,46 @@ export type GatewayRewrite = ReturnType<typeof GatewayRewrite.of>
 
 /** TLS from a gateway to the application, from a BackendTLSPolicy. */
 export const GatewayBackendTls = struct('GatewayBackendTls', {
-  /** The SNI, which the certificate must match unless subject alternative names are listed. */
+  /** The SNI to send. The backend's certificate must match this name, unless `DNSNames` or `URIs` is set. */
   Hostname: string,
-  /** PEM. If empty, the gateway trusts the system's CAs. */
+  /** The trusted CA certificates, in PEM. If empty, the gateway trusts the system's CAs. */
   CACertificates: string,
   DNSNames: list(string),
   URIs: list(string),
 })
 export type GatewayBackendTls = ReturnType<typeof GatewayBackendTls.of>
 
-/** A port of a mesh service. */
+/** A resolved backendRef: one port of a mesh service. */
 export const GatewayTarget = struct('GatewayTarget', {
-  /** Empty if the reference is invalid or not permitted. Its share of the requests then fails. */
+  /**
+   * The mesh service name. Empty if the backendRef is invalid or not permitted; requests routed to this target then
+   * fail.
+   */
   Service: string,
-  /** The ID of the KubernetesService record that defines `Port`. Without such a record, the main port is called. */
+  /**
+   * The ID of the KubernetesService record that defines `Port`. If there is no such record, traffic goes to the
+   * service's main port.
+   */
   Record: string,
   /** The port of the Kubernetes Service or ServiceImport. */
   Port: int,
-  /** The name of that port, or its number if it has no name. A headless Service's record has other port numbers. */
+  /**
+   * The name of `Port`, or its number if it has no name. The name is needed for a headless Service, whose
+   * KubernetesService record uses different port numbers.
+   */
   PortName: string,
   /** Whether the target is a ServiceImport: the service in all clusters that export it. */
   ClusterSet: bool,
   TLS: pointer(GatewayBackendTls),
-  /** Whether the target's BackendTLSPolicy is invalid. The target is then invalid for gateways, but not for sidecars. */
+  /**
+   * Whether the target's BackendTLSPolicy is invalid. If so, gateways treat the target as invalid, but sidecars still
+   * route to it.
+   */
   InvalidTLS: bool,
   /**
-   * Whether the cluster has no such Kubernetes Service. The target is then invalid while its discovery chain leads to
-   * no instance, healthy or not. Otherwise it is a service on machines or in another datacenter.
+   * True if the referenced Kubernetes Service does not exist in this cluster. The target may still be a mesh service on
+   * VMs or in another datacenter, so it is valid as long as its discovery chain resolves to at least one instance,
+   * healthy or not.
    */
   NotFound: bool,
 })
@@ -128,7 +141,10 @@ export type GatewayBackend = ReturnType<typeof GatewayBackend.of>
 export const GatewayRetry = struct('GatewayRetry', { Attempts: int, Codes: list(int), BackoffMs: int })
 export type GatewayRetry = ReturnType<typeof GatewayRetry.of>
 
-/** A rule of a route. If it has neither a redirect nor a backend with a weight, it responds with status 500. */
+/**
+ * A rule of a route. If it has neither a redirect nor a backend with a weight above 0, matching requests get status
+ * 500.
+ */
 export const GatewayRule = struct('GatewayRule', {
   Name: string,
   /** The rule applies if any of these matches. An empty list matches every request. */
@@ -144,13 +160,16 @@ export type GatewayRule = ReturnType<typeof GatewayRule.of>
 
 /** A listener that has accepted a route. */
 export const GatewayParent = struct('GatewayParent', {
-  /** The `Service` of a KubernetesGateway. */
+  /** The gateway's mesh service name (`KubernetesGateway.Service`). */
   Gateway: string,
   Listener: string,
 })
 export type GatewayParent = ReturnType<typeof GatewayParent.of>
 
-/** A Service or ServiceImport that has accepted a route. The callers' sidecars apply the route. */
+/**
+ * A Service or ServiceImport that a route is attached to through a parentRef. The sidecars of the calling services
+ * apply the route.
+ */
 export const ServiceParent = struct('ServiceParent', {
   Service: string,
   /** The ID of the KubernetesService record; empty for a ServiceImport. */
@@ -179,30 +198,33 @@ export const KubernetesRoute = struct('KubernetesRoute', {
 })
 export type KubernetesRoute = ReturnType<typeof KubernetesRoute.of>
 
-/** A certificate and its key: PEM, or paths in the gateway's pods. */
+/** A certificate and its key, as PEM text or, if `AreFiles` is set, as file paths in the gateway's pods. */
 export const GatewayCertificate = struct('GatewayCertificate', {
-  /** Unique in the gateway. */
+  /** The certificate's name, which is unique within the gateway. */
   Name: string,
   AreFiles: bool,
   Certificate: string,
-  /** The HTTP API never returns a PEM key. */
+  /** The private key in PEM, or its file path. The HTTP API never returns the PEM text. */
   PrivateKey: string,
 })
 export type GatewayCertificate = ReturnType<typeof GatewayCertificate.of>
 
 /** An accepted listener of a Gateway or of one of its ListenerSets. */
 export const KubernetesListener = struct('KubernetesListener', {
-  /** Unique in the gateway. */
+  /** The listener's name, which is unique within the gateway. */
   Name: string,
   Port: int,
   /** `HTTP`, `HTTPS` or `TCP`. */
   Protocol: string,
   Hostname: string,
-  /** Names of the gateway's certificates. An HTTPS listener without one completes no handshake. */
+  /**
+   * The names of the gateway certificates that this listener serves. If an HTTPS listener has no certificate, every TLS
+   * handshake fails.
+   */
   Certificates: list(string),
   MinVersion: string,
   MaxVersion: string,
-  /** PEM. If set, clients must present a certificate from one of these CAs. */
+  /** CA certificates in PEM. If set, clients must present a certificate from one of these CAs. */
   ClientCAs: string,
   /** Whether clients without a valid certificate are admitted anyway. */
   AllowsInsecureClients: bool,
@@ -222,20 +244,20 @@ export const KubernetesGateway = struct('KubernetesGateway', {
 })
 export type KubernetesGateway = ReturnType<typeof KubernetesGateway.of>
 
-/** Deletes and then puts gateways and routes, in one transaction. */
+/** Updates gateways and routes in one transaction. Deletions are applied before writes. */
 export const GatewayApiRequest = struct('GatewayApiRequest', {
   Datacenter: string,
   PutGateways: list(KubernetesGateway),
   PutRoutes: list(KubernetesRoute),
-  /** By `Service`. */
+  /** The gateways to delete, identified by their `Service` field. */
   DeleteGateways: list(string),
-  /** By `ID`. */
+  /** The IDs of the routes to delete. */
   DeleteRoutes: list(string),
   ...queryOptions,
 })
 export type GatewayApiRequest = ReturnType<typeof GatewayApiRequest.of>
 
-/** Response with all gateways and routes of a datacenter. PEM keys are empty. */
+/** Response with all gateways and routes of a datacenter. Private keys in PEM form are replaced with empty strings. */
 export const IndexedGatewayApi = struct('IndexedGatewayApi', {
   Gateways: list(KubernetesGateway),
   Routes: list(KubernetesRoute),

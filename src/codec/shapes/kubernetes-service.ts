@@ -1,7 +1,8 @@
 /**
  * Schemas of the Kubernetes Services that the controller publishes to the servers.
  *
- * A Service's addresses and ports are stored apart from its instances, so that they stay routable without any pod.
+ * A Service's addresses and ports are stored separately from its instances, so that proxies can route them even while
+ * the Service has no pods.
  */
 import { bool, int, jsonOmitEmpty, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
@@ -11,15 +12,16 @@ export const KubernetesServicePort = struct('KubernetesServicePort', {
   /** The port that clients dial. */
   Port: int,
   /**
-   * The named port of the sidecars that receives the traffic. Only instances with that named port are endpoints. If
-   * empty, the traffic goes to the default port of every instance.
+   * The name of the destination port on the service's sidecars. Only instances that have a port with this name receive
+   * traffic. If empty, the traffic goes to the default port of every instance.
    */
   Name: string,
   /** `http`, `http2`, `grpc` or `tcp`, from `appProtocol`; empty if the Service specifies none. */
   Protocol: string,
   /**
-   * Whether this is the Service's main port. It uses the protocol of the service's config entries, and reaches the
-   * default port of any other service or datacenter that the discovery chain leads to.
+   * Whether this is the Service's main port. The main port takes its protocol from the service's config entries. If the
+   * discovery chain routes its traffic to another service or datacenter, the traffic goes to that target's default
+   * port.
    */
   Default: bool,
 })
@@ -27,17 +29,22 @@ export type KubernetesServicePort = ReturnType<typeof KubernetesServicePort.of>
 
 /** Maps the addresses and ports of a Kubernetes Service to a mesh service. */
 export const KubernetesService = struct('KubernetesService', {
-  /** Unique in the datacenter, and chosen by the controller. */
+  /** The record's ID, which the controller chooses. It is unique within the datacenter. */
   ID: string,
   /** The namespace and name of the Kubernetes object. */
   Namespace: string,
   Name: string,
   /** The mesh service that receives the traffic. */
   Service: string,
-  /** Empty for a headless Service, and while only pods outside the mesh can serve the Service. */
+  /**
+   * The Service's ClusterIPs. Empty if the Service is headless, or if all pods that can serve it are outside the mesh.
+   */
   ClusterIPs: list(string),
   Ports: list(KubernetesServicePort),
-  /** Whether a ClusterIP port that is not in `Ports` reaches the main port. Otherwise the connection is refused. */
+  /**
+   * If true, a connection to a ClusterIP on a port that is not in `Ports` is routed to the main port. If false, such a
+   * connection is refused.
+   */
   AnyPort: bool,
   /** Whether `Ports` and `Hosts` also apply to the virtual IPs of `Service`, in every datacenter. */
   AppliesToVirtualIPs: bool,
@@ -52,7 +59,10 @@ export const KubernetesService = struct('KubernetesService', {
 })
 export type KubernetesService = ReturnType<typeof KubernetesService.of>
 
-/** The fields of a record that other datacenters need. Only records with `AppliesToVirtualIPs` are published. */
+/**
+ * The fields of a KubernetesService record that other datacenters need. Only records with `AppliesToVirtualIPs` are
+ * published.
+ */
 export const FederatedKubernetesService = struct('FederatedKubernetesService', {
   Service: string,
   Ports: wireOmitEmpty(list(KubernetesServicePort)),
@@ -61,7 +71,7 @@ export const FederatedKubernetesService = struct('FederatedKubernetesService', {
 })
 export type FederatedKubernetesService = ReturnType<typeof FederatedKubernetesService.of>
 
-/** Deletes records by ID and then puts records, in one transaction. */
+/** Updates KubernetesService records in one transaction. The IDs in `Delete` are removed before `Put` is written. */
 export const KubernetesServicesRequest = struct('KubernetesServicesRequest', {
   Datacenter: string,
   Put: list(KubernetesService),
@@ -70,7 +80,7 @@ export const KubernetesServicesRequest = struct('KubernetesServicesRequest', {
 })
 export type KubernetesServicesRequest = ReturnType<typeof KubernetesServicesRequest.of>
 
-/** Response with all records of a datacenter. */
+/** Response with all KubernetesService records of a datacenter. */
 export const IndexedKubernetesServices = struct('IndexedKubernetesServices', {
   Services: list(KubernetesService),
   ...queryMeta,

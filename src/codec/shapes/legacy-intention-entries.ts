@@ -1,8 +1,9 @@
 /**
- * The config entries that a secondary replicates if it does not support namespace wildcards in intentions.
+ * Downgrades config entries for replication to a secondary datacenter that does not support namespace wildcards in
+ * intentions.
  *
  * A source with a namespace wildcard is downgraded when its entry is encoded. A destination cannot be downgraded that
- * way, because its denies must move to another entry: the one for the destination `*`.
+ * way, because its deny intentions must move to a different config entry, the service-intentions entry named `*`.
  */
 import { isNamespaceWildcard } from '#base'
 import { downgradeNamespaceIntentions } from '../schema/namespace-downgrade.ts'
@@ -12,13 +13,17 @@ import { allowsEveryCall, ServiceIntentions, SourceIntention } from './config-en
 const isGeneral = (entry: ConfigEntry): entry is ServiceIntentions =>
   entry.Kind === 'service-intentions' && (entry.Name === '*' || isNamespaceWildcard(entry.Name))
 
-/** Replaces the service-intentions entries of namespaces with denies in the entry for `*`. */
+/**
+ * Removes the service-intentions entries whose destination is a namespace wildcard, such as `prod_*`. Their
+ * restrictions become deny intentions in the entry for the destination `*`.
+ */
 export function entriesWithoutNamespaceDestinations(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {
   const general = entries.filter(isGeneral)
   const own = general.find(({ Name }) => Name === '*')
   const merged = general.some((entry) => entry !== own) ? mergedEntry(general, own) : own
-  // A secondary compares only the entries that are newer than its last round. This entry also changes when the entry of
-  // a namespace is deleted, which leaves no index behind, so the secondary must compare it in every round.
+  // Report the highest possible `ModifyIndex`, so that the secondary compares the merged entry in every replication
+  // round. A secondary skips entries whose index has not increased, and deleting a namespace's entry changes the merged
+  // entry without increasing any entry's index.
   const always = merged ? [{ ...merged, ModifyIndex: Number.MAX_SAFE_INTEGER }] : []
   return [...entries.filter((entry) => !isGeneral(entry)), ...always]
 }

@@ -32,7 +32,7 @@ export const ExportedSlice = struct('ExportedSlice', {
 })
 export type ExportedSlice = ReturnType<typeof ExportedSlice.of>
 
-/** The properties of an import that the oldest export decides. */
+/** The properties that a ServiceImport takes from the oldest of its ServiceExports. */
 const serviceProperties = {
   Headless: wireOmitEmpty(bool),
   /** The timeout of `sessionAffinity: ClientIP`; 0 without affinity. */
@@ -53,12 +53,12 @@ export const ServiceExport = struct('ServiceExport', {
   IPFamilies: list(string),
   ...serviceProperties,
   Slices: wireOmitEmpty(list(ExportedSlice)),
-  /** Whether a limit has left out some or all endpoints. */
+  /** Whether some or all endpoints were omitted from `Slices` to stay within a size limit. */
   EndpointsOmitted: wireOmitEmpty(bool),
 })
 export type ServiceExport = ReturnType<typeof ServiceExport.of>
 
-/** A property in which the exports of a Service differ. */
+/** A conflict between datacenters that export the same Service with different properties. */
 export const ExportConflict = struct('ExportConflict', {
   /** A reason of the Conflict condition, such as `PortConflict`. */
   Reason: string,
@@ -71,7 +71,7 @@ export const ImportSource = struct('ImportSource', {
   Datacenter: string,
   /** The datacenter's name as a DNS label. */
   Cluster: string,
-  /** Empty while the datacenter is away. */
+  /** The datacenter's endpoints. Empty while all of its servers have left the WAN gossip pool. */
   Slices: list(ExportedSlice),
 })
 export type ImportSource = ReturnType<typeof ImportSource.of>
@@ -86,7 +86,7 @@ export const ServiceImport = struct('ServiceImport', {
   IPFamilies: list(string),
   ...serviceProperties,
   Conflicts: list(ExportConflict),
-  /** Oldest export first. */
+  /** The exporting datacenters, ordered by the age of their ServiceExport, oldest first. */
   Sources: list(ImportSource),
 })
 export type ServiceImport = ReturnType<typeof ServiceImport.of>
@@ -94,12 +94,18 @@ export type ServiceImport = ReturnType<typeof ServiceImport.of>
 /** A datacenter that can receive the traffic of an import. */
 export const ClusterSetExporter = struct('ClusterSetExporter', {
   Datacenter: string,
-  /** The import's TCP ports that this datacenter serves, with its own named ports. Never empty. */
+  /**
+   * The ServiceImport's TCP ports that this datacenter serves, each with the port name used in this datacenter. Never
+   * empty.
+   */
   Ports: list(KubernetesServicePort),
 })
 export type ClusterSetExporter = ReturnType<typeof ClusterSetExporter.of>
 
-/** What proxies need to know about an import. It does not change when pods come and go. */
+/**
+ * The part of a ServiceImport that proxies need. It contains no endpoints, so it does not change when individual pods
+ * start or stop.
+ */
 export const ClusterSetService = struct('ClusterSetService', {
   /** The mesh service, which has the same name in every datacenter. */
   Service: string,
@@ -109,30 +115,44 @@ export const ClusterSetService = struct('ClusterSetService', {
   Ports: list(int),
   SessionAffinity: bool,
   TrafficDistribution: string,
-  /** Sorted by datacenter. A datacenter that is away, or in whose mesh the service has no pods, is not listed. */
+  /**
+   * The exporting datacenters, sorted by name. A datacenter is omitted if its servers have left the WAN gossip pool, or
+   * if none of its pods for this service are in the mesh.
+   */
   Exporters: list(ClusterSetExporter),
 })
 export type ClusterSetService = ReturnType<typeof ClusterSetService.of>
 
-/** Whether a datacenter takes part in Multi-Cluster Services. Its controller decides that. */
+/**
+ * Whether Multi-Cluster Services is enabled in a datacenter. The datacenter's Kubernetes controller writes this
+ * setting.
+ */
 export const MultiClusterSettings = struct('MultiClusterSettings', { Enabled: bool })
 export type MultiClusterSettings = ReturnType<typeof MultiClusterSettings.of>
 
-/** The last known exports, without endpoints, of a member whose servers have left the WAN pool. */
+/**
+ * The last known ServiceExports of a datacenter whose servers have all left the WAN gossip pool. Endpoints are not
+ * included.
+ */
 export const AbsentExports = struct('AbsentExports', {
   Datacenter: string,
-  /** The exports end with this membership, even if the datacenter's name joins again. */
+  /**
+   * The datacenter's federation member ID. The exports are dropped when this member is removed from the federation,
+   * even if a datacenter with the same name joins later.
+   */
   MemberID: string,
   Exports: list(ServiceExport),
 })
 export type AbsentExports = ReturnType<typeof AbsentExports.of>
 
-/** Changes the settings, deletes exports and then puts exports, in one transaction. */
+/**
+ * Updates a datacenter's ServiceExports in one transaction, which applies `Settings`, `Delete` and `Put` in that order.
+ */
 export const ServiceExportsRequest = struct('ServiceExportsRequest', {
   Datacenter: string,
   Settings: pointer(MultiClusterSettings),
   Put: list(ServiceExport),
-  /** `namespace/name` of each export. */
+  /** The ServiceExports to delete, as `namespace/name`. */
   Delete: list(string),
   ...queryOptions,
 })
@@ -141,11 +161,17 @@ export type ServiceExportsRequest = ReturnType<typeof ServiceExportsRequest.of>
 const multiClusterServices = {
   Enabled: bool,
   Exports: list(ServiceExport),
-  /** `namespace/name` of the exports that the primary has stored for the other datacenters; all without federation. */
+  /**
+   * The exports (`namespace/name`) that the primary datacenter has stored for distribution to the other datacenters. If
+   * this datacenter is not federated, all of its exports are listed.
+   */
   Shared: list(string),
-  /** Those of `Shared` that lack endpoints because of a limit. */
+  /** The exports in `Shared` whose endpoints were omitted to stay within a size limit. */
   SharedWithoutEndpoints: list(string),
-  /** `namespace/name` of the exports that other datacenters ignore, because this invited member lacks the grant. */
+  /**
+   * The exports (`namespace/name`) that other datacenters ignore, because this datacenter joined by invitation and has
+   * not been granted those service names (`hanse federation grant`).
+   */
   NotGranted: list(string),
   Imports: list(ServiceImport),
 }

@@ -23,7 +23,7 @@ import {
 } from '../schema/schema.ts'
 import { durationNs, queryOptions, raftIndex } from './common.ts'
 
-/** Nanoseconds; "10s" in JSON. */
+/** A duration: nanoseconds on the wire, and a string such as "10s" in JSON. */
 const durationText: Kind<Nanoseconds> = withJson(durationNs, {
   toJson: formatDuration,
   fromJson: (json) => {

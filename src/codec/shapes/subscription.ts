@@ -158,7 +158,7 @@ export const HEALTH_OP = { register: 0, deregister: 1 } as const
 /** An instance that was registered, updated or deregistered, as an encoded CheckServiceNodeMessage. */
 export const ServiceHealthUpdate = message({ Op: count(1), CheckServiceNode: encoded(2) })
 
-/** An event: the index and exactly one other field. `EventBatch` holds an encoded EventBatch. */
+/** A subscription event. `Index` and exactly one other field are set. `EventBatch` holds an encoded EventBatch. */
 export const SubscribeEvent = message({
   Index: count(1),
   EndOfSnapshot: flag(2),

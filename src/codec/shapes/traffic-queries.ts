@@ -1,28 +1,34 @@
 /**
- * Hanse extension: the RPC messages with which servers answer a query for observed traffic together.
+ * Hanse extension: the RPC messages for traffic queries. A query fans out to all servers, and their partial results are
+ * merged.
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
 import { EdgeTally } from './traffic.ts'
 
-/** An end of an edge matches if it matches every field that is not empty. */
+/**
+ * The filter fields of a traffic query. A source or destination service matches if it satisfies every non-empty field.
+ */
 const filter = { Service: string, Namespace: string, InDatacenter: string }
 
-/** A client's query. `EndMs` is 0 for the present. */
+/** A client's query for the traffic in a time window. An `EndMs` of 0 means that the window ends now. */
 export const TrafficRequest = struct('TrafficRequest', {
   Token: string,
   ...filter,
   WindowMs: uint,
   EndMs: uint,
-  /** Whether a summary sums its edges for each pair of datacenters. */
+  /** Whether to aggregate traffic by source and destination datacenter instead of by service. */
   IsGroupedByDatacenter: bool,
 })
 export type TrafficRequest = ReturnType<typeof TrafficRequest.of>
 
-/** Asks a datacenter, or one of its servers, for its part of a query. */
+/** Requests the partial result of a traffic query from one datacenter or one server. */
 export const TrafficPartRequest = struct('TrafficPartRequest', {
   Token: string,
   ...filter,
-  /** The ascending boundaries of the steps. A summary has one step. */
+  /**
+   * The timestamps that divide the query window into intervals (steps), in ascending order. A summary query has a
+   * single interval.
+   */
   BoundsMs: list(uint),
   MaxTallies: uint,
 })
@@ -32,7 +38,7 @@ export type TrafficPartRequest = ReturnType<typeof TrafficPartRequest.of>
 export const ReportingService = struct('ReportingService', { Service: string, Proxies: uint })
 export type ReportingService = ReturnType<typeof ReportingService.of>
 
-/** What one server knows, as far as the token may see it. */
+/** One server's partial result for a traffic query, filtered by the request's ACL token. */
 export const ServerTrafficPart = struct('ServerTrafficPart', {
   IsDisabled: bool,
   SinceMs: uint,
@@ -42,20 +48,26 @@ export const ServerTrafficPart = struct('ServerTrafficPart', {
 })
 export type ServerTrafficPart = ReturnType<typeof ServerTrafficPart.of>
 
-/** What a datacenter's servers know together. Most fields are those of `TrafficCoverage`. */
+/**
+ * One datacenter's partial result for a traffic query, merged from all its servers. Most fields are documented in
+ * `TrafficCoverage`.
+ */
 export const DatacenterTrafficPart = struct('DatacenterTrafficPart', {
   /** `ok`, `partial` or `disabled`. */
   Status: string,
   Detail: string,
   SinceMs: uint,
-  /** When the first of its servers began to collect. It knows no earlier traffic. */
+  /**
+   * The earliest time at which any of the datacenter's servers began collecting. There is no traffic data before this
+   * time.
+   */
   FirstSinceMs: uint,
   Proxies: uint,
   SilentServices: list(string),
   IsTruncated: bool,
   AllowsWithoutIntention: bool,
   IsFiltered: bool,
-  /** Whether the datacenter applied the anonymous token. */
+  /** Whether the datacenter evaluated the query with the anonymous token's permissions. */
   IsAnonymous: bool,
   Tallies: list(EdgeTally),
 })

@@ -1,8 +1,8 @@
 /**
  * Schemas of observed service traffic: what proxies report, and what queries return.
  *
- * Service names are qualified (`<namespace>_<service>`), and a sidecar's traffic is that of its service. Times are
- * milliseconds since the epoch.
+ * Service names are qualified (`<namespace>_<service>`), and a sidecar's traffic is attributed to its service. Times
+ * are milliseconds since the epoch.
  */
 import { bool, bytes, float, list, pointer, string, struct, uint } from '../schema/schema.ts'
 
@@ -24,7 +24,7 @@ const counts = {
   BytesReceived: uint,
 }
 
-/** `Count` requests took about `Ms` milliseconds. */
+/** One point of a latency distribution: `Count` requests took about `Ms` milliseconds. */
 export const LatencyPoint = struct('LatencyPoint', { Ms: float, Count: float })
 export type LatencyPoint = ReturnType<typeof LatencyPoint.of>
 
@@ -33,8 +33,9 @@ export const TrafficSample = struct('TrafficSample', {
   Peer: string,
   PeerDatacenter: string,
   /**
-   * If true, the peer is the caller, and the sample has only `Denied` and, in `Requests`, how many of those were HTTP
-   * requests. If false, `Denied` counts calls that the caller's proxy knows to be denied; `Requests` omits them.
+   * The direction of the traffic. If true, `Peer` is the caller and only denials are reported: `Denied` counts them,
+   * and `Requests` is the number of denials that were HTTP requests. If false, `Peer` is the callee: `Denied` counts
+   * the calls that the reporting proxy recognized as denied, and `Requests` excludes those calls.
    */
   IsInbound: bool,
   ...counts,
@@ -42,13 +43,16 @@ export const TrafficSample = struct('TrafficSample', {
 })
 export type TrafficSample = ReturnType<typeof TrafficSample.of>
 
-/** What one or more servers know of an edge in one step of a query. Servers exchange and merge these. */
+/**
+ * The traffic counters for one edge (a source and destination service) in one time interval of a query. Servers
+ * exchange and merge these records.
+ */
 export const EdgeTally = struct('EdgeTally', {
   Source: string,
   SourceDatacenter: string,
   Destination: string,
   DestinationDatacenter: string,
-  /** The index of the step; 0 in a summary. */
+  /** The index of the time interval within the query window. Always 0 in a summary query. */
   Step: uint,
   OpenConnections: uint,
   Requests: uint,
@@ -57,24 +61,26 @@ export const EdgeTally = struct('EdgeTally', {
   FailedConnections: uint,
   BytesSent: uint,
   BytesReceived: uint,
-  /** Calls that the caller's proxy knows to be denied. They are not among `Requests`. */
+  /** Calls that the caller's proxy recognized as denied by an intention. They are not included in `Requests`. */
   DeniedAtCaller: uint,
   DeniedAtCallee: uint,
   /** How many of `DeniedAtCallee` were HTTP requests. */
   DeniedRequests: uint,
-  /** A packed latency sketch. */
+  /** The latency histogram in its binary encoding. */
   Latency: bytes,
 })
 export type EdgeTally = ReturnType<typeof EdgeTally.of>
 
-/** The body of `PUT /v1/internal/proxy-traffic/:id`, with which a built-in sidecar reports. */
+/** The body of `PUT /v1/internal/proxy-traffic/:id`: the traffic report of a built-in sidecar. */
 export const TrafficReport = struct('TrafficReport', { Samples: list(TrafficSample) })
 export type TrafficReport = ReturnType<typeof TrafficReport.of>
 
-/** The figures of an edge, of a service, or of one step in a series. */
+/** Traffic statistics for a pair of services (an edge), for one service, or for one interval of a time series. */
 export const TrafficFigures = struct('TrafficFigures', {
   ...counts,
-  /** The time by which to divide a count to get its rate: the period, without any part before collection began. */
+  /**
+   * The length of the period, excluding any time before collection began. Divide a count by this value to get a rate.
+   */
   DurationMs: uint,
   RequestsPerSecond: float,
   /** The share of requests, from 0 to 1, that were neither errors nor denied; null without requests. */
@@ -86,7 +92,10 @@ export const TrafficFigures = struct('TrafficFigures', {
 })
 export type TrafficFigures = ReturnType<typeof TrafficFigures.of>
 
-/** The calls from one service to another. `Source` is empty for the sum of the callers that the token may not read. */
+/**
+ * The calls from one service to another. Callers that the ACL token may not read are aggregated into an edge with an
+ * empty `Source`.
+ */
 export const TrafficEdge = struct('TrafficEdge', {
   Source: string,
   SourceDatacenter: string,
@@ -100,38 +109,47 @@ export type TrafficEdge = ReturnType<typeof TrafficEdge.of>
 export const ServiceTraffic = struct('ServiceTraffic', { Service: string, Datacenter: string, Figures: TrafficFigures })
 export type ServiceTraffic = ReturnType<typeof ServiceTraffic.of>
 
-/** How completely one datacenter's callers are covered. */
+/** Describes how complete the traffic data is for calls that originate in one datacenter. */
 export const TrafficCoverage = struct('TrafficCoverage', {
   Datacenter: string,
   /**
-   * `ok`; `partial` if some of its servers did not respond; `unreachable`; `unsupported` for Consul and earlier
-   * releases; `disabled`; or `forbidden` if it does not accept the token.
+   * `ok`; `partial` if some of the datacenter's servers did not respond; `unreachable`; `unsupported` for Consul and
+   * earlier releases; `disabled`; or `forbidden` if the datacenter rejects the token.
    */
   Status: string,
-  /** The cause, unless the status is `ok`. */
+  /** The reason for a status other than `ok`. */
   Detail: string,
-  /** Since when all of its servers have been collecting. Earlier traffic may be missing. */
+  /**
+   * The time since which all of the datacenter's servers have been collecting traffic data. Earlier traffic may be
+   * missing.
+   */
   SinceMs: uint,
-  /** The number of proxies that report now. */
+  /** The number of proxies that currently report traffic. */
   Proxies: uint,
-  /** Readable mesh services with an instance that does not report, so that its calls are missing. */
+  /**
+   * The mesh services with at least one instance that does not report traffic. Calls from those instances are missing.
+   * Only services that the token may read are listed.
+   */
   SilentServices: list(string),
-  /** Whether a limit has dropped edges in the period. */
+  /** Whether the traffic of some service pairs (edges) is missing from the period because a limit was reached. */
   IsTruncated: bool,
-  /** Whether the token may not read every service. The calls to the others leave no trace in the response. */
+  /**
+   * True if the ACL token lacks read access to some services. Calls to those services are omitted from the response
+   * entirely.
+   */
   IsFiltered: bool,
-  /** Whether this is the datacenter of the server that was asked. */
+  /** Whether this is the datacenter of the server that received the query. */
   IsLocal: bool,
-  /** What the datacenter does with calls that match no intention: `allow` or `deny`. Empty if it did not respond. */
+  /** The action for calls that match no intention: `allow` or `deny`. Empty if the datacenter did not respond. */
   DefaultIntentionPolicy: string,
 })
 export type TrafficCoverage = ReturnType<typeof TrafficCoverage.of>
 
 /**
  * The response of `GET /v1/internal/traffic`, with the parameters `window` (5s to 1h, default 1m), `end` (a time,
- * default now), `service`, `namespace` and `datacenter`. A filter selects the services that match and the edges of
- * which one end matches. With `group=datacenter`, there are no services, and the edges have no service names and are
- * summed for each pair of datacenters.
+ * default now), `service`, `namespace` and `datacenter`. The last three are filters: they select the matching services,
+ * and the edges whose source or destination matches. With `group=datacenter`, `Services` is empty, and each edge is the
+ * total between two datacenters, without service names.
  */
 export const TrafficSummary = struct('TrafficSummary', {
   StartMs: uint,
@@ -142,7 +160,7 @@ export const TrafficSummary = struct('TrafficSummary', {
 })
 export type TrafficSummary = ReturnType<typeof TrafficSummary.of>
 
-/** One step of a series. */
+/** The traffic statistics for one interval of a time series. */
 export const TrafficStep = struct('TrafficStep', { StartMs: uint, EndMs: uint, Figures: TrafficFigures })
 export type TrafficStep = ReturnType<typeof TrafficStep.of>
 
@@ -154,7 +172,7 @@ export const TrafficSeries = struct('TrafficSeries', {
   Datacenters: list(TrafficCoverage),
   Inbound: list(TrafficStep),
   Outbound: list(TrafficStep),
-  /** The figures over all steps. */
+  /** The statistics for the whole window. */
   InboundTotal: TrafficFigures,
   OutboundTotal: TrafficFigures,
 })

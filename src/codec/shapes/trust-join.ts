@@ -22,16 +22,22 @@ export const InviteRequest = struct('InviteRequest', {
   Member: string,
   /** A duration such as "15m"; empty for the default. */
   TTL: string,
-  /** Null keeps the prefixes of a datacenter that is already a member. */
+  /**
+   * The service name prefixes for which the datacenter may write config entries. If null, a datacenter that is already
+   * a member keeps its current prefixes.
+   */
   ConfigWritePrefixes: list(string),
 })
 export type InviteRequest = ReturnType<typeof InviteRequest.of>
 
-/** The invitation, which is a secret until it is used. */
+/** Response to InviteRequest. The invitation must be kept secret until it has been redeemed. */
 export const InviteReply = struct('InviteReply', { Invitation: string, Datacenter: string, ExpiresAt: time })
 export type InviteReply = ReturnType<typeof InviteReply.of>
 
-/** Replaces the prefixes of the services whose config entries `Member` may write. */
+/**
+ * Sets the service name prefixes for which the datacenter `Member` may write config entries, replacing the previous
+ * list.
+ */
 export const GrantRequest = struct('GrantRequest', {
   Datacenter: string,
   Token: string,
@@ -48,7 +54,10 @@ export type JoinRequest = ReturnType<typeof JoinRequest.of>
 export const JoinReply = struct('JoinReply', { Datacenter: string, Primary: string })
 export type JoinReply = ReturnType<typeof JoinReply.of>
 
-/** What a joining datacenter sends to the primary, without a client certificate. */
+/**
+ * Redeems an invitation. The joining datacenter sends this request to the primary datacenter without a TLS client
+ * certificate.
+ */
 export const RedeemRequest = struct('RedeemRequest', {
   Member: string,
   InvitationID: string,
@@ -59,7 +68,10 @@ export const RedeemRequest = struct('RedeemRequest', {
 })
 export type RedeemRequest = ReturnType<typeof RedeemRequest.of>
 
-/** Everything that a new member needs to reach the other datacenters. */
+/**
+ * Response to RedeemRequest: the certificate, trust record and gossip keys that the joining datacenter needs to connect
+ * to the other datacenters.
+ */
 export const RedeemReply = struct('RedeemReply', {
   CertPEM: string,
   Trust: pointer(FederationTrust),
@@ -68,13 +80,16 @@ export const RedeemReply = struct('RedeemReply', {
 })
 export type RedeemReply = ReturnType<typeof RedeemReply.of>
 
-/** Asks the primary for a member's next server certificate. */
+/** Requests a new server certificate for a member datacenter from the primary datacenter. */
 export const RenewRequest = struct('RenewRequest', {
   ...memberRequest,
   CSR: string,
   /** The hash of the next member credential; empty for a member that has no credential. */
   CredentialHash: string,
-  /** The member's `RenewalWanted` when it generated that credential. */
+  /**
+   * The renewal request that the new credential fulfills: the value of `FederationMember.RenewalWanted` when the
+   * credential was generated.
+   */
   RenewalID: string,
 })
 export type RenewRequest = ReturnType<typeof RenewRequest.of>
@@ -83,17 +98,23 @@ export type RenewRequest = ReturnType<typeof RenewRequest.of>
 export const RenewReply = struct('RenewReply', { CertPEM: string })
 export type RenewReply = ReturnType<typeof RenewReply.of>
 
-/** Asks a server of the primary for the CA of the federation secret. */
+/** Requests the server TLS CA from the primary datacenter, for inclusion in the federation secret. */
 export const ServerCARequest = struct('ServerCARequest', { Token: string })
 export type ServerCARequest = ReturnType<typeof ServerCARequest.of>
 
 /** The CA that a datacenter needs to join with the federation secret. */
 export const ServerCAExport = struct('ServerCAExport', {
-  /** All trusted CAs, beginning with the one that signs; empty if `Source` is "tls". */
+  /** All trusted CAs, with the active signing CA first; empty if `Source` is "tls". */
   CertPEM: string,
-  /** Empty unless `Source` is "generated", because the operator has the other keys. */
+  /**
+   * The CA's private key if `Source` is "generated". Empty for the other sources, where the operator already has the
+   * key.
+   */
   KeyPEM: string,
-  /** "tls" while the primary's servers present the certificate of their `tls` settings. */
+  /**
+   * The origin of the CA, as in `ServerCA.Source`. It is "tls" while the primary datacenter's servers still use the
+   * certificate from their `tls` settings.
+   */
   Source: string,
 })
 export type ServerCAExport = ReturnType<typeof ServerCAExport.of>

@@ -1,11 +1,15 @@
 /**
- * Schemas of federation membership: replicating the trust record, reporting, listing members and removing one.
+ * Schemas of the federation membership RPCs, which replicate the trust record (FederationTrust), deliver each
+ * datacenter's status report, and list or remove member datacenters.
  */
 import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
 import { queryMeta } from './common.ts'
 import { FederationTrust, MemberReport, Rotation, RotationWait } from './trust.ts'
 
-/** The fields with which a member authenticates in the primary, together with its server certificate. */
+/**
+ * The request fields that authenticate a member datacenter to the primary datacenter. The member must also present its
+ * server certificate.
+ */
 export const memberRequest = {
   Datacenter: string,
   /** The calling datacenter. */
@@ -14,12 +18,12 @@ export const memberRequest = {
   Token: string,
 }
 
-/** A blocking read of the trust record. */
+/** A blocking query for the primary datacenter's trust record (FederationTrust). */
 export const TrustRecordRequest = struct('TrustRecordRequest', {
   ...memberRequest,
   /** The digest of the last reply. The primary responds as soon as its record has another digest. */
   Digest: string,
-  /** The record that the member has. */
+  /** `Primary`, `Epoch` and `Version` identify the trust record that the calling datacenter currently has. */
   Primary: string,
   Epoch: uint,
   Version: uint,
@@ -37,27 +41,27 @@ export type MemberReportRequest = ReturnType<typeof MemberReportRequest.of>
 /** The body of `PUT /v1/federation/evict` and `PUT /v1/federation/leave`. */
 export const RemoveMemberBody = struct('RemoveMemberBody', { Datacenter: string })
 
-/** Ends the membership of the datacenter `Member`. */
+/** Removes the datacenter `Member` from the federation. */
 export const RemoveMemberRequest = struct('RemoveMemberRequest', { Datacenter: string, Token: string, Member: string })
 export type RemoveMemberRequest = ReturnType<typeof RemoveMemberRequest.of>
 
-/** The result of an eviction or a leave. */
+/** The result of removing a datacenter with `federation evict` or `federation leave`. */
 export const RemovedMember = struct('RemovedMember', {
   Datacenter: string,
   /** "evicted" or "left". */
   Status: string,
   /** Whether the datacenter already had this status. */
   Repeated: bool,
-  /** What has stopped working, as noun phrases. */
+  /** The credentials and access that the datacenter has lost, as phrases to show to the operator. */
   Revoked: list(string),
   /** The members that have not applied the change. */
   NotApplied: list(RotationWait),
-  /** What the operator still has to do, as sentences. */
+  /** The manual follow-up steps, as sentences to show to the operator. */
   Remaining: list(string),
 })
 export type RemovedMember = ReturnType<typeof RemovedMember.of>
 
-/** A protection that the federation has, or could have. */
+/** A security feature of the federation: whether it is in effect and, if not, which datacenters block it. */
 export const Protection = struct('Protection', {
   Name: string,
   Description: string,
@@ -70,7 +74,10 @@ export type Protection = ReturnType<typeof Protection.of>
 
 /** A summary of a member's latest report. */
 export const MemberReportSummary = struct('MemberReportSummary', {
-  /** "current", "behind", "unsupported" or "unknown" (outside the primary); empty for a former member. */
+  /**
+   * Whether the member is up to date: "current", "behind" or "unsupported". The value is "unknown" when read outside
+   * the primary datacenter, and empty for a former member.
+   */
   State: string,
   Reason: string,
   /** The CA and the expiry of the server certificate that expires first. */

@@ -4,35 +4,45 @@
 import { bool, list, map, pointer, string, struct, uint } from '../schema/schema.ts'
 import { Promotion, RotationWait } from './trust.ts'
 
-/** The part of the trust record that names the primary. It is signed, so any member may pass it on. */
+/**
+ * Announces which datacenter has been promoted to primary. The notice is a signed excerpt of the trust record, so any
+ * member datacenter can relay it.
+ */
 export const PromotionNotice = struct('PromotionNotice', { Primary: string, Epoch: uint, Promotion })
 export type PromotionNotice = ReturnType<typeof PromotionNotice.of>
 
-/** The sender's latest promotion, if it knows one. */
+/**
+ * Exchanges promotion notices with another datacenter. `Notice` is the latest promotion known to the sender, or null.
+ */
 export const PromotionRequest = struct('PromotionRequest', { Notice: pointer(PromotionNotice) })
 export type PromotionRequest = ReturnType<typeof PromotionRequest.of>
 
 /** A datacenter's response in an exchange of promotion notices. */
 export const PromotionReply = struct('PromotionReply', {
-  /** The receiver's latest promotion, after it has considered the sender's. */
+  /** The latest promotion known to the responding datacenter, after it has processed the notice in the request. */
   Notice: pointer(PromotionNotice),
-  /** Why the receiver has not accepted the sender's promotion, although that promotion is newer. */
+  /** The reason for rejecting the request's notice. Set only if that notice was newer but was not accepted. */
   Refusal: string,
 })
 export type PromotionReply = ReturnType<typeof PromotionReply.of>
 
-/** What a secondary has replicated of one type of record. */
+/** A secondary datacenter's replication progress for one record type. */
 export const ReplicaProgress = struct('ReplicaProgress', {
-  /** The primary's index in the last successful round; 0 if there has been none since the leader took over. */
+  /**
+   * The primary's index in the last successful replication round. 0 if no round has succeeded under the current leader.
+   */
   Index: uint,
-  /** Equal in two datacenters that have the same records. */
+  /** A hash of the records, for checking whether two datacenters have the same data. */
   Digest: string,
 })
 export type ReplicaProgress = ReturnType<typeof ReplicaProgress.of>
 
 /** Asks a secondary for its `ReplicaState`. */
 export const ReplicaStateRequest = struct('ReplicaStateRequest', {
-  /** Whether to replicate everything that the primary has first. Only the primary may ask for that. */
+  /**
+   * If true, the secondary catches up with the primary datacenter before it responds. Only the primary may set this
+   * flag.
+   */
   CatchUp: bool,
 })
 export type ReplicaStateRequest = ReturnType<typeof ReplicaStateRequest.of>
@@ -46,18 +56,24 @@ export const ReplicaState = struct('ReplicaState', {
   Version: uint,
   /** Whether ACLs are enabled and global tokens are not replicated. */
   LacksTokens: bool,
-  /** Why the replica is known to be incomplete; empty if nothing is known against it. */
+  /** Why the replica is known to be incomplete; empty if no problem is known. */
   Lag: string,
   Types: map(ReplicaProgress),
 })
 export type ReplicaState = ReturnType<typeof ReplicaState.of>
 
 const promoteFields = {
-  /** The datacenter to promote; empty for the one that receives the request. */
+  /** The datacenter to promote; defaults to the datacenter that receives the request. */
   Candidate: string,
-  /** Whether to promote without the primary, which is refused while the primary responds. */
+  /**
+   * Whether to promote without the cooperation of the current primary datacenter. Such a request is rejected if the
+   * current primary is still reachable.
+   */
   PrimaryLost: bool,
-  /** With `PrimaryLost`, whether to promote a candidate that lags, or against what other secondaries report. */
+  /**
+   * Whether to promote even if the candidate's replica lags, or the reports of other secondaries would block the
+   * promotion. Valid only with `PrimaryLost`.
+   */
   Force: bool,
 }
 
@@ -75,7 +91,7 @@ export const PromoteReply = struct('PromoteReply', {
   Epoch: uint,
   /** The previous primary; empty if the candidate was the primary already. */
   From: string,
-  /** The other members that follow the new primary, and those that do not yet. */
+  /** `Following` lists the datacenters that have switched to the new primary, and `Pending` lists the rest. */
   Following: list(string),
   Pending: list(RotationWait),
 })

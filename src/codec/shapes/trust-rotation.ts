@@ -10,7 +10,10 @@ const rotationChoice = {
   Compromised: bool,
 }
 
-/** A datacenter that will receive new material, and the addresses at which the primary reaches it. */
+/**
+ * A datacenter that will receive new keys or credentials in a rotation, and the mesh gateway addresses through which
+ * the primary datacenter reaches it.
+ */
 export const RotationRecipient = struct('RotationRecipient', {
   Datacenter: string,
   JoinedBy: string,
@@ -18,19 +21,25 @@ export const RotationRecipient = struct('RotationRecipient', {
 })
 export type RotationRecipient = ReturnType<typeof RotationRecipient.of>
 
-/** A datacenter that prevents the rotation of one target. */
+/** A datacenter that blocks the rotation of one kind of trust material (`Target`), with the reason. */
 export const RotationObstacle = struct('RotationObstacle', { Target: string, Datacenter: string, Reason: string })
 export type RotationObstacle = ReturnType<typeof RotationObstacle.of>
 
-/** What a request to rotate would do. */
+/** The result of a dry run of a rotation request: its steps, recipients and blockers. */
 export const RotationPlan = struct('RotationPlan', {
-  /** "start", or what happens to the rotation in progress: "attach", "queue" or "supersede". */
+  /**
+   * "start" if no rotation is in progress. Otherwise the request joins the running rotation ("attach"), runs after it
+   * ("queue") or replaces it ("supersede").
+   */
   Action: string,
   Targets: list(string),
   /** The steps that are left once the request has been accepted. */
   Steps: list(string),
   Recipients: list(RotationRecipient),
-  /** Identifies `Recipients`, so that a request can be refused if they have changed since the operator saw them. */
+  /**
+   * A hash of `Recipients`. The client sends it with the rotation request, which is rejected if the recipients have
+   * changed since the operator reviewed the plan.
+   */
   RecipientsDigest: string,
   PreventedBy: list(RotationObstacle),
   Revokes: list(string),
@@ -39,7 +48,10 @@ export const RotationPlan = struct('RotationPlan', {
 })
 export type RotationPlan = ReturnType<typeof RotationPlan.of>
 
-/** Reads the rotation. If `Target` is set, the reply also has the plan for that target. */
+/**
+ * Queries the status of the current or most recent rotation. If `Target` is set, the reply also has the plan for that
+ * target.
+ */
 export const RotationStatusRequest = struct('RotationStatusRequest', {
   Datacenter: string,
   Token: string,
@@ -51,7 +63,7 @@ export type RotationStatusRequest = ReturnType<typeof RotationStatusRequest.of>
 export const RotationStatus = struct('RotationStatus', {
   /** The rotation that is in progress, or the last one. */
   Rotation: pointer(Rotation),
-  /** What the operator has to do after that rotation. */
+  /** The manual steps that the operator must take after the rotation. */
   Remaining: list(string),
   Plan: pointer(RotationPlan),
 })
@@ -59,9 +71,12 @@ export type RotationStatus = ReturnType<typeof RotationStatus.of>
 
 const rotateBody = {
   ...rotationChoice,
-  /** Optional: the value in the plan that the operator has approved. */
+  /** The `RecipientsDigest` of the plan that the operator approved. Optional. */
   RecipientsDigest: string,
-  /** A random UUID. The client chooses it, so that the client can store it before any token is revoked. */
+  /**
+   * The secret of the new management token, a random UUID. The client generates the secret so that it can be saved
+   * before any existing token is revoked.
+   */
   ManagementSecretID: string,
 }
 
@@ -69,6 +84,6 @@ const rotateBody = {
 export const RotateBody = struct('RotateBody', rotateBody)
 export type RotateBody = ReturnType<typeof RotateBody.of>
 
-/** Asks the primary for a rotation. */
+/** Requests that the primary datacenter start a rotation of trust material. */
 export const RotateRequest = struct('RotateRequest', { Datacenter: string, Token: string, ...rotateBody })
 export type RotateRequest = ReturnType<typeof RotateRequest.of>

@@ -1,25 +1,28 @@
 /**
- * Schemas with which a Kubernetes controller tells its servers whether its Secrets have kept up with a rotation.
+ * Schemas of the reports that the Kubernetes controller sends to the servers during a credential rotation. A report
+ * lists the Kubernetes Secrets that are not yet up to date.
  */
 import { bool, list, pointer, string, struct } from '../schema/schema.ts'
 import { Rotation } from './trust.ts'
 
 const check = {
-  /** The value of `SecretsStatus.Step` that the controller read before it compared the Secrets. */
+  /**
+   * The value of `SecretsStatus.Step` that the controller read before it checked whether the Secrets are up to date.
+   */
   Step: string,
-  /** The Secrets that the rotation should wait for, each with the reason. */
+  /** The outdated Secrets that the rotation should wait for, each with the reason. */
   StaleSecrets: list(string),
 }
 
-/** The result of a controller's comparison. */
+/** The Kubernetes controller's report of which Secrets are outdated at one step of a rotation. */
 export const SecretsCheck = struct('SecretsCheck', check)
 export type SecretsCheck = ReturnType<typeof SecretsCheck.of>
 
-/** Stores a Kubernetes controller's check of its Secrets. */
+/** Stores the Kubernetes controller's report of outdated Secrets on the servers. */
 export const SecretsCheckRequest = struct('SecretsCheckRequest', {
   Token: string,
   ...check,
-  /** Deletes the stored check, because the datacenter has no controller any more. */
+  /** If true, deletes the stored report instead. Used when the datacenter no longer has a controller. */
   Forget: bool,
 })
 export type SecretsCheckRequest = ReturnType<typeof SecretsCheckRequest.of>
@@ -28,7 +31,7 @@ export type SecretsCheckRequest = ReturnType<typeof SecretsCheckRequest.of>
 export const SecretsStatusRequest = struct('SecretsStatusRequest', { Token: string })
 export type SecretsStatusRequest = ReturnType<typeof SecretsStatusRequest.of>
 
-/** The progress of a rotation, and how far a datacenter's Kubernetes Secrets have followed it. */
+/** The progress of a rotation, and whether a datacenter's Kubernetes Secrets are up to date with it. */
 export const SecretsStatus = struct('SecretsStatus', {
   /** The rotation that is in progress, or the last one. */
   Rotation: pointer(Rotation),

@@ -1,15 +1,22 @@
 /**
- * Schemas of the RPCs that replace replication tokens and deal with exposed tokens.
+ * Schemas of the RPCs that replace replication tokens and list or delete the tokens that may have been compromised
+ * ("exposed").
  */
 import { bool, list, string, struct } from '../schema/schema.ts'
 
-/** A datacenter's replication token, which the primary pushes to it, and which its administrators may read. */
+/**
+ * A datacenter's replication token. The primary datacenter pushes the token in this form, and the receiving
+ * datacenter's administrators can read it.
+ */
 export const ReplicationTokenBody = struct('ReplicationTokenBody', { SecretID: string })
 export type ReplicationTokenBody = ReturnType<typeof ReplicationTokenBody.of>
 
 const ExposedToken = struct('ExposedToken', { AccessorID: string, Description: string, Local: bool })
 
-/** What existed in a datacenter before `rotate -compromised`, and has been neither replaced nor kept since. */
+/**
+ * A datacenter's tokens and auth methods that may be compromised, because they existed before `rotate -compromised`. An
+ * object stays on this list until it is replaced or the operator chooses to keep it.
+ */
 export const ExposedObjects = struct('ExposedObjects', {
   Datacenter: string,
   Tokens: list(ExposedToken),
@@ -20,11 +27,14 @@ export type ExposedObjects = ReturnType<typeof ExposedObjects.of>
 const exposureDecision = {
   DeleteTokens: bool,
   DeleteAuthMethods: bool,
-  /** Whether whatever is not deleted stays, and no longer counts as exposed. */
+  /**
+   * If true, the tokens and auth methods that this request does not delete are no longer listed as possibly
+   * compromised.
+   */
   Keep: bool,
 }
 /** The body of PUT /v1/federation/exposed. */
 export const ExposureDecision = struct('ExposureDecision', exposureDecision)
-/** A decision on the exposed objects of one datacenter. */
+/** Deletes or keeps one datacenter's possibly compromised tokens and auth methods. */
 export const ExposureRequest = struct('ExposureRequest', { Datacenter: string, ...exposureDecision, Token: string })
 export type ExposureRequest = ReturnType<typeof ExposureRequest.of>

@@ -1,5 +1,6 @@
 /**
- * Schemas of federation trust, a Hanse extension: which datacenters are members, and which CAs speak for them.
+ * Schemas of federation trust, a Hanse extension: which datacenters are members, and which CAs may issue certificates
+ * for each of them.
  *
  * The primary writes the FederationTrust record, which is the desired state. Every secondary replicates the record,
  * and every datacenter sends the primary a MemberReport, which is the observed state.
@@ -15,18 +16,27 @@ export const MeshIssuer = struct('MeshIssuer', {
   CertPEM: string,
   RootID: string,
   NotAfter: time,
-  /** Whether the datacenter may start to sign with this issuer, because the proxies of all members trust it. */
+  /**
+   * Whether the datacenter may start signing with this issuer. Set once the proxies in all member datacenters trust the
+   * issuer.
+   */
   Released: bool,
-  /** When the datacenter first reported that all of its servers sign with a later issuer. */
+  /** When the datacenter first reported that all of its servers sign with a newer issuer. */
   ReplacedAt: time,
-  /** Whether a rotation that keeps the root asks the datacenter to replace this issuer. */
+  /**
+   * Whether the datacenter must replace this issuer. Set by a rotation that replaces intermediates without changing the
+   * root.
+   */
   Outdated: bool,
 })
 export type MeshIssuer = ReturnType<typeof MeshIssuer.of>
 
 /** The issuers that proxies accept, in addition to verifying the chain to a root. */
 export const IssuerPolicy = struct('IssuerPolicy', {
-  /** Whether a service certificate is valid only if one of `Issuers` of the datacenter that it names has signed it. */
+  /**
+   * If true, a service certificate must be signed by one of `Issuers`, and that issuer must belong to the datacenter in
+   * the certificate's SPIFFE ID.
+   */
   Enforced: bool,
   Issuers: list(MeshIssuer),
   /** The subjects of issuers that are rejected even if `Enforced` is false. */
@@ -39,7 +49,10 @@ export type IssuerPolicy = ReturnType<typeof IssuerPolicy.of>
 /** A datacenter that is, or was, a member of the federation. */
 export const FederationMember = struct('FederationMember', {
   Datacenter: string,
-  /** Generated when the datacenter joins. A datacenter that is invited again after an eviction gets a new ID. */
+  /**
+   * The member ID, generated when the datacenter joins. A datacenter that is invited again after an eviction gets a new
+   * ID.
+   */
   ID: string,
   /** "active", "left" or "evicted". */
   Status: string,
@@ -48,28 +61,52 @@ export const FederationMember = struct('FederationMember', {
   JoinedAt: time,
   /** When the datacenter left or was evicted. */
   EndedAt: time,
-  /** Whether all of an active member's servers have left gossip. The member may return, and no step waits for it. */
+  /**
+   * True if the datacenter is still a member, but all its servers have left the WAN gossip pool. The datacenter may
+   * return, but rotation steps do not wait for it.
+   */
   Absent: bool,
   /** When the member last became absent. A rotation pauses for a while, in case the member is only restarting. */
   AbsentSince: time,
-  /** Why the member cannot take part in federation trust, such as a server that runs Consul; empty if it can. */
+  /**
+   * The reason why the datacenter does not support federation trust, for example that one of its servers runs Consul.
+   * Empty if it is supported.
+   */
   Unsupported: string,
-  /** Whether the member is a former primary that was replaced after its loss, and has not reported since. */
+  /**
+   * True for a former primary datacenter that was replaced with `promote -primary-lost` and has not sent a report
+   * since.
+   */
   Lost: bool,
-  /** Whether a member has redeemed an invitation, and some of its servers may still use their earlier certificate. */
+  /**
+   * True while an existing member is switching to invitation-based credentials: it has redeemed an invitation, but some
+   * of its servers may still use their old certificate.
+   */
   Converting: bool,
-  /** Whether the datacenter has ever held the federation secret, which is also true after a conversion. */
+  /**
+   * Whether the datacenter has ever held the federation secret. This stays true after the datacenter switches to
+   * invitation-based credentials.
+   */
   HeldSecret: bool,
   /** The SHA-256 hashes, in hex, of the valid member credentials. There are two during a rotation. */
   CredentialHashes: list(string),
   /** The hash of the credential that the primary uses if it becomes a secondary. */
   StandbyCredentialHash: string,
-  /** The accessor IDs of the replication tokens that a member without a credential has presented. */
+  /**
+   * The accessor IDs of the replication tokens that this datacenter has authenticated with. Used for datacenters that
+   * have no member credential.
+   */
   ReplicationAccessors: list(string),
-  /** The prefixes of the service names whose config entries an invited member may write. "" is every service. */
+  /**
+   * The service name prefixes for which the datacenter may write config entries, if it joined by invitation. The empty
+   * prefix matches every service.
+   */
   ConfigWritePrefixes: list(string),
   Issuers: list(MeshIssuer),
-  /** The ID of the last request that the member replace its credential, and of the last one that it has fulfilled. */
+  /**
+   * `RenewalWanted` is the ID of the latest request to replace this member's credential, and `Renewed` is the ID of the
+   * latest completed request. A renewal is pending while the two differ.
+   */
   RenewalWanted: string,
   Renewed: string,
 })
@@ -84,16 +121,19 @@ export const ServerCA = struct('ServerCA', {
   Source: string,
   /** Whether the primary issues server certificates from this CA. */
   Active: bool,
-  /** Whether every member must get its certificate from this CA. Otherwise only invited members do. */
+  /**
+   * If true, every datacenter must get its server certificate from this CA. If false, this applies only to datacenters
+   * that joined by invitation.
+   */
   Exclusive: bool,
 })
 export type ServerCA = ReturnType<typeof ServerCA.of>
 
-/** A datacenter that a rotation step is waiting for. */
+/** A datacenter that blocks a rotation step or another federation-wide change, with the reason. */
 export const RotationWait = struct('RotationWait', { Datacenter: string, Reason: string })
 export type RotationWait = ReturnType<typeof RotationWait.of>
 
-/** The rotation that is in progress, or the last one. */
+/** The state of the current or most recent rotation of the federation's keys, CAs and credentials. */
 export const Rotation = struct('Rotation', {
   ID: string,
   /** Any of "replication", "server-ca", "mesh-root" and "gossip". */
@@ -110,31 +150,37 @@ export const Rotation = struct('Rotation', {
 })
 export type Rotation = ReturnType<typeof Rotation.of>
 
-/** The authorization of a change of primary. */
+/** The signed proof that the promotion of a new primary datacenter was authorized. */
 export const Promotion = struct('Promotion', {
   From: string,
   /** The member ID of the new primary. */
   MemberID: string,
-  /** Whether the former primary was lost, as opposed to handing over. */
+  /** True if the former primary datacenter was unreachable, and false for a planned handover. */
   PrimaryLost: bool,
   At: time,
   /** The accessor ID of the global token that authorized the change. */
   AccessorID: string,
-  /** That token's signature over the new primary and epoch, which a datacenter verifies without the old primary. */
+  /**
+   * A signature over the new primary and epoch, made with the token in `AccessorID`. A datacenter can verify the
+   * signature without contacting the former primary.
+   */
   Signature: string,
 })
 export type Promotion = ReturnType<typeof Promotion.of>
 
-/** The start of a `rotate -compromised`. A thief may have read or created every token that is older. */
+/**
+ * Records when `rotate -compromised` started. An attacker may have read or created any token that is older than this
+ * time.
+ */
 export const TokenExposure = struct('TokenExposure', { ID: string, At: time })
 export type TokenExposure = ReturnType<typeof TokenExposure.of>
 
 /** The federation's members and trust anchors. The record contains no secrets. */
 export const FederationTrust = struct('FederationTrust', {
   Primary: string,
-  /** Rises with each promotion. */
+  /** Increases each time a datacenter is promoted to primary. */
   Epoch: uint,
-  /** Rises with each change. Records are ordered by `Epoch` and then by `Version`. */
+  /** Increases with each change to this record. Records are ordered by `Epoch` and then by `Version`. */
   Version: uint,
   Promotion: pointer(Promotion),
   Members: list(FederationMember),
@@ -142,7 +188,10 @@ export const FederationTrust = struct('FederationTrust', {
   ServerCAs: list(ServerCA),
   /** Whether service certificates are bound to their datacenter's issuers: "", "preparing" or "enforced". */
   IssuerBinding: string,
-  /** The IDs of the mesh roots that were last removed ahead of time. Secondaries remove them at once too. */
+  /**
+   * The IDs of the mesh CA roots that the primary datacenter most recently removed ahead of schedule. Secondary
+   * datacenters remove these roots immediately.
+   */
   DroppedRoots: list(string),
   Rotation: pointer(Rotation),
   TokenExposure: pointer(TokenExposure),
@@ -150,7 +199,7 @@ export const FederationTrust = struct('FederationTrust', {
 })
 export type FederationTrust = ReturnType<typeof FederationTrust.of>
 
-/** What the proxies of one server have acknowledged. */
+/** The CA roots, issuers and leaf certificates that the proxies connected to one server have acknowledged. */
 export const ProxyTrustReport = struct('ProxyTrustReport', {
   /** False while the other fields may be incomplete, for example because proxies are still reconnecting. */
   Complete: bool,
@@ -159,7 +208,7 @@ export const ProxyTrustReport = struct('ProxyTrustReport', {
   TrustedIssuers: list(string),
   /** The key IDs of the CAs that signed the leaf certificates in use. */
   LeafAuthorityKeyIDs: list(string),
-  /** The IDs of some proxies that lag behind, for messages. */
+  /** The IDs of a sample of the proxies that are not up to date, for use in status messages. */
   Lagging: list(string),
   /** The IDs of some built-in sidecars of an earlier release, which do not check issuers. */
   Unenforcing: list(string),
@@ -175,14 +224,14 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   /** The CA and the expiry of the certificate that the server presents to other datacenters. */
   ServerCAID: string,
   CertificateNotAfter: time,
-  /** The member ID in that certificate; empty unless the primary has issued it. */
+  /** The member ID in the server's certificate. Empty if the certificate was not issued by the primary datacenter. */
   CertificateMemberID: string,
   TrustedServerCAs: list(string),
   /** The SHA-256 hash, in hex, of the member credential or replication token in use. */
   CredentialHash: string,
   /** The ID of the last `TokenExposure` whose tokens the datacenter has revoked. */
   RevokedExposure: string,
-  /** The subject of the issuer that signs leaf certificates; empty for a root or an unnamed intermediate. */
+  /** The subject of the issuer that signs leaf certificates; empty for a root or an intermediate without a subject. */
   SigningSubject: string,
   SigningKeyID: string,
   SigningRootID: string,
@@ -198,7 +247,10 @@ export const MemberReport = struct('MemberReport', {
   Unreported: list(string),
   /** The Kubernetes Secrets that the datacenter's controller has not updated yet. */
   StaleSecrets: list(string),
-  /** The datacenters that the member treats as evicted, although the primary has forgotten their eviction. */
+  /**
+   * The datacenters that this member knows to be evicted, but whose eviction is missing from the primary datacenter's
+   * trust record.
+   */
   LostEvictions: list(string),
   ...raftIndex,
 })

@@ -45,8 +45,9 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   /** The host name of one of the service's pods, or empty for all instances. */
   Host: wireOmitEmpty(string),
   /**
-   * The Kubernetes Services that lead to the service. For a named port, a single pod or another datacenter, only the
-   * Service that applies to virtual IPs is listed, without its ClusterIPs and hosts.
+   * The Kubernetes Services that map to this mesh service. If the upstream is a named port, a single pod or a service
+   * in another datacenter, the list contains only the Service with `AppliesToVirtualIPs`, without its ClusterIPs and
+   * hosts.
    */
   Kubernetes: wireOmitEmpty(list(KubernetesService)),
   Datacenter: string,

@@ -1,15 +1,19 @@
 /**
- * Makes OpenSSL accept a mesh root that is not self-signed, because it is an intermediate of a company's PKI.
+ * Makes OpenSSL accept a mesh root that is not self-signed, such as an intermediate of a company's PKI.
  *
- * Envoy ends a chain at any trusted certificate. Node's `allowPartialTrustChain` would do the same, but a `tls.Server`
- * ignores that option. OpenSSL also ends a chain at a certificate that has explicit trust settings.
+ * Envoy accepts any trusted certificate as a trust anchor, but Node.js requires a self-signed one by default, and
+ * `tls.Server` ignores the `allowPartialTrustChain` option. The workaround is to attach explicit OpenSSL trust settings
+ * to the certificate, which makes it a trust anchor.
  */
 import { X509Certificate } from 'node:crypto'
 
 /** OpenSSL's trust settings in DER: a sequence with the list of trusted uses, serverAuth and clientAuth. */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
-/** Returns a root in the PEM form that OpenSSL trusts on its own. A root that includes its chain needs no change. */
+/**
+ * Converts a root that is not self-signed to a TRUSTED CERTIFICATE PEM block, which OpenSSL accepts as a trust anchor.
+ * A self-signed root, or a PEM text that includes the root's chain, is returned unchanged.
+ */
 export function asTrustAnchor(pem: string): string {
   if (pem.split('-----BEGIN ').length !== 2) return pem
   const root = new X509Certificate(pem)

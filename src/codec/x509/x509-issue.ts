@@ -29,7 +29,7 @@ import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x
  * bit).
  */
 const CA_KEY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
-/** digitalSignature, keyEncipherment, dataEncipherment, keyAgreement. */
+/** The key usage of a leaf certificate: digitalSignature, keyEncipherment, dataEncipherment, keyAgreement. */
 const LEAF_KEY_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
 
 /** The contents of a mesh certificate to issue. */
