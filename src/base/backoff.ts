@@ -15,7 +15,10 @@ const GROWTH = 2
 /** The fraction of each delay that is randomized. */
 const JITTER_FRACTION = 0.3
 
-/** Returns the delay in milliseconds after a failure that follows `failures` earlier ones. */
+/**
+ * Returns the retry delay in milliseconds. `failures` counts the earlier consecutive failures, so it is 0 for the first
+ * retry.
+ */
 export function backoffMs({ minMs, maxMs }: BackoffLimits, failures: number, random: Random): number {
   return Math.min(maxMs, minMs * GROWTH ** failures) * (1 - JITTER_FRACTION * random.float())
 }

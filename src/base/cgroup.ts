@@ -1,6 +1,6 @@
 /**
- * The CPU and memory limits of this process's cgroup, v1 or v2. Node misses v1 CPU quotas and the limits of parent groups, such as
- * a pod's or a systemd slice's.
+ * The CPU and memory limits of this process's cgroup, v1 or v2. This file reads the cgroup files directly, because
+ * Node.js ignores v1 CPU quotas and the limits of parent cgroups, such as a pod's or a systemd slice's.
  *
  * Source: cgroups(7), proc_pid_mountinfo(5); the kernel's documentation of the cpu and memory controllers.
  */
@@ -57,14 +57,18 @@ function groupsOf(controller: string, read: ReadFile): string[] {
       const isHierarchy = v1 ? type === 'cgroup' && options.split(',').includes(controller) : type === 'cgroup2'
       if (!isHierarchy) return []
       const [, , , root = '', mountPoint = ''] = mount.split(' ').map(unescaped)
-      // In a container, the mount's root is often the container's own cgroup.
+      // Resolve the cgroup path relative to the mount's root, because in a container that root is often the container's
+      // own cgroup.
       const below = posix.relative(root, path).split('/').filter(Boolean)
       const names = below.includes('..') ? [] : below
       return [mountPoint, ...names.map((_, at) => posix.join(mountPoint, ...names.slice(0, at + 1)))]
     })
 }
 
-/** mountinfo escapes spaces and backslashes in octal; systemd's group names contain backslashes. */
+/**
+ * Decodes the octal escapes that mountinfo uses for spaces and backslashes. Backslashes occur in systemd's cgroup
+ * names.
+ */
 const unescaped = (field: string): string =>
   field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
 

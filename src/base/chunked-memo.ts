@@ -6,12 +6,15 @@
  * chunks without reading their items.
  */
 
-/** The target number of items per chunk. A growing chunk is recomputed on each change, up to twice this size. */
+/**
+ * The target number of items per chunk. As items are inserted, a chunk can grow to twice this size before it is split.
+ * Each change recomputes the whole chunk.
+ */
 export const CHUNK_ITEMS = 64
 
 type Items = readonly object[]
 
-/** The most recent chunk that starts with each item. */
+/** Maps an item to the most recently created chunk that starts with that item. */
 const chunkAt = new WeakMap<object, Items>()
 /** The chunks that each output list was assembled from. */
 const chunksOf = new WeakMap<Items, readonly Items[]>()

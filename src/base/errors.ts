@@ -20,7 +20,10 @@ export interface ErrorDefinition<F extends ErrorMessageParams = ErrorMessagePara
   readonly mayRepeat?: true
 }
 
-/** The class of all Hanse errors: a code from an error table, its facts, and the message built from them. */
+/**
+ * The class of all Hanse errors: a code from an error table, the message parameters (`facts`), and the resulting
+ * message.
+ */
 export class HanseError extends Error {
   readonly code: string
   readonly status: number
@@ -75,8 +78,8 @@ export function messageOf(thrown: unknown): string {
 }
 
 /**
- * Returns the `code` of a system error such as ECONNREFUSED or of a HanseError, for logging, or undefined. Use a
- * table's `is()` to test for its errors.
+ * Returns the `code` of a HanseError or of a system error such as ECONNREFUSED, or undefined if there is none. To test
+ * for a specific HanseError, use the `is()` function of its error table instead.
  */
 export function codeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined

@@ -7,7 +7,10 @@ export class IdentityMemo<T> {
   #byNext: WeakMap<object, IdentityMemo<T>> | undefined
   #made: { readonly value: T } | undefined
 
-  /** @param inputs - everything that `make` reads and that can differ between calls */
+  /**
+   * Returns the memoized result for these inputs, calling `make` on a miss.
+   * @param inputs - everything that `make` reads and that can differ between calls
+   */
   get(inputs: readonly object[], make: () => T): T {
     let node: IdentityMemo<T> = this
     for (const input of inputs) node = node.#after(input)

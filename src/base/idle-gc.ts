@@ -20,7 +20,7 @@ export const MIN_HEAP_GROWTH_BYTES = 2_097_152
  */
 export const MAX_HEAP_BYTES = 41_943_040
 
-/** This thread's heap and utilization. */
+/** Measures this thread's heap size and event-loop utilization, and forces garbage collections. */
 export interface Heap {
   usedBytes(): number
   /** Returns the event-loop utilization since the previous call. */

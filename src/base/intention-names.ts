@@ -19,17 +19,22 @@ export const isNamespaceWildcard = (name: string): boolean => wildcardNamespace(
 /** Whether a name is `*` or `<namespace>_*`, and so does not denote a service. */
 export const isWildcardName = (name: string): boolean => name === '*' || isNamespaceWildcard(name)
 
-/** Orders names from the most specific: 0 for a service, 1 for a namespace wildcard, 2 for `*`. */
+/**
+ * Ranks an intention's source or destination by how much it matches: 0 for a service, 1 for a namespace wildcard, 2 for
+ * `*`.
+ */
 export const nameBreadth = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
 
 /**
- * Returns the namespace whose wildcard matches a name. The bare prefix `prod_` counts as a name in `prod`: an ACL rule
- * for that prefix grants its certificate, which must neither escape `prod_*` nor match `default_*`.
+ * Returns a name's namespace for matching wildcard intentions. Unlike `splitQualifiedName()`, this function puts the
+ * name `prod_` (nothing after the separator) in the namespace `prod`. A token with an ACL rule for the prefix `prod_`
+ * can get a certificate for that name, so intentions for `prod_*` must apply to it, and intentions for `default_*` must
+ * not.
  */
 export const intentionNamespace = (name: string): string => splitQualifiedName(`${name}*`).namespace
 
 /**
- * Returns the case-folded names that match everything that `name` matches, most specific first. For `prod_api`, these
+ * Returns `name` and the wildcards that include it, case-folded and most specific first. For `prod_api`, these
  * are `prod_api`, `prod_*` and `*`.
  */
 export function coveringNames(name: string): readonly string[] {

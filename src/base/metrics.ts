@@ -43,7 +43,7 @@ export class SampleSeries implements Series {
     this.labels = labels
   }
 
-  /** @param times - how many times this value was observed */
+  /** Records a value. @param times - how many times this value was observed */
   add(value: number, times = 1): void {
     for (let at = Math.max(0, times - RECENT_VALUES); at < times; at++) {
       this.#recent[(this.count + at) % RECENT_VALUES] = value

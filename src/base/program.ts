@@ -83,7 +83,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
     }
     child.stdout?.pipe(stdout, { end: false })
     child.stderr?.pipe(stderr, { end: false })
-    // A child process need not read its input.
+    // Ignore write errors, because the child process may exit without reading its input.
     child.stdin?.on('error', () => {})
     child.stdin?.end(input)
     let timer: NodeJS.Timeout | undefined
