@@ -14,7 +14,7 @@ const DEFAULT_WAIT = '300s'
 /** Minimum interval between requests when the response is unchanged, in case the agent does not block. */
 const MIN_POLL_INTERVAL_MS = 1_000
 
-/** Makes one request. Throws if the response is unusable, and as soon as the query is cancelled. */
+/** Sends one request. Rejects if the response is unusable or the query is cancelled. */
 export type SendQuery = (path: string, query: Query) => Promise<ClientResponse>
 
 /** A blocking query: an API path, and how changes to its response are detected. */

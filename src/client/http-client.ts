@@ -16,7 +16,9 @@ export const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
 const DEFAULT_TIMEOUT_MS = 60_000
 /** The connect timeout is short because a deleted server pod never responds, and a retry may reach another pod. */
 const CONNECT_TIMEOUT_MS = 5_000
-/** Added to `wait`, to allow for the server's jitter and the round trip. */
+/**
+ * Added to a blocking query's timeout on top of its `wait` time, to allow for the server's jitter and the round trip.
+ */
 const WAIT_SLACK_MS = 60_000
 /** Matches JSON that may contain an integer wider than 53 bits. */
 const WIDE_INTEGER = /[:[,]\s*-?\d{16}/
@@ -46,8 +48,8 @@ export interface HttpClientOptions {
   readonly datacenter?: string
   readonly stale?: boolean
   /**
-   * The namespace and partition are sent with every request, so that a server that does not support them rejects the
-   * request.
+   * The namespace and partition are sent with every request. If the server does not support them, the request fails
+   * instead of silently ignoring them.
    */
   readonly namespace?: string
   readonly partition?: string
@@ -97,7 +99,7 @@ interface ServerAddress {
 /** Loads node:https lazily, because it adds about 50% to a command's load time. */
 const https = () => process.getBuiltinModule('node:https')
 
-/** @throws ADDRESS_INVALID */
+/** Parses an agent's address into connection settings. @throws ADDRESS_INVALID */
 function parseAddress(address: string): ServerAddress {
   if (address.startsWith('unix://')) {
     return { secure: false, base: 'http://unix', prefix: '', connect: { socketPath: address.slice('unix://'.length) } }
@@ -139,7 +141,7 @@ export class HttpClient {
   readonly #endpoint: ServerAddress
   readonly #agent: http.Agent
 
-  /** @throws ADDRESS_INVALID */
+  /** Creates a client without connecting yet. @throws ADDRESS_INVALID */
   constructor(options: HttpClientOptions) {
     this.#options = options
     this.#endpoint = parseAddress(options.address)
@@ -403,7 +405,10 @@ function waitMs(wait: Query[string]): number {
   return match ? Number(match[1]) * (units[match[2] ?? ''] ?? 0) * 1.07 : 320_000
 }
 
-/** Describes a schema mismatch. The codec's own message is worded for a server that rejects a request. */
+/**
+ * Describes how a response differs from its schema. The codec's message is not reused, because it refers to a request
+ * ("Request decode failed").
+ */
 function schemaProblem(error: unknown): string {
   if (!codecError.is(error, 'JSON_TYPE')) return messageOf(error)
   const { path, got, wanted } = error.facts

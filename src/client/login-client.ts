@@ -51,7 +51,7 @@ export class LoginClient extends HttpClient {
     if (used === undefined) return
     const token = await used.catch(() => undefined)
     if (token === undefined) return
-    // The client's own signal may already be aborted.
+    // Use a new abort signal, because the client's default signal may already be aborted.
     const options = { token, timeoutMs, signal: AbortSignal.timeout(timeoutMs) }
     await super.request('POST', '/v1/acl/logout', options).catch(() => undefined)
   }

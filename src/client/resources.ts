@@ -44,7 +44,7 @@ export function segment(text: string): string {
 /** The agent's own configuration and statistics. */
 export const AGENT_SELF: ApiResource<AgentSelf> = { path: '/v1/agent/self', kind: AgentSelf }
 
-/** The members of the LAN pool, or with `wan` the servers of all datacenters. */
+/** The members of the LAN pool. With `?wan`, the servers of all datacenters. */
 export const MEMBERS: ApiResource<readonly Member[]> = { path: '/v1/agent/members', kind: listOf(Member) }
 
 /** A datacenter's service names, each with the tags of its instances. */
@@ -122,7 +122,7 @@ export const authMethodNamed = (name: string): ApiResource<ACLAuthMethod> => ({
   kind: ACLAuthMethod,
 })
 
-/** All binding rules, or with `authmethod` the rules of one auth method. */
+/** The ACL binding rules. `?authmethod=` limits them to one auth method. */
 export const BINDING_RULES: ApiResource<readonly ACLBindingRule[]> = {
   path: '/v1/acl/binding-rules',
   kind: listOf(ACLBindingRule),

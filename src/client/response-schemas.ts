@@ -81,7 +81,10 @@ const history = {
   Changes: listOf(struct('Change', { At: string, Code: string, Message: string })),
   ChangesSince: string,
 }
-/** The history that a datacenter's leader has collected: the wire form of `History` in federation/. */
+/**
+ * The mesh gateway traffic and the recent federation status changes that a datacenter's leader has recorded: the wire
+ * form of `History` in federation/.
+ */
 export const History = struct('History', history)
 export type History = ReturnType<typeof History.of>
 

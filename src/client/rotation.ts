@@ -5,12 +5,16 @@ import { createHash } from 'node:crypto'
 import { RotationStatus } from '#codec'
 import type { ApiResource } from './resources.ts'
 
-/** The rotation that is in progress, or the last one. With `target`, also the plan for that target. */
+/**
+ * The status of the current or most recent rotation. With `?target=`, the response also includes the plan for rotating
+ * that kind of trust material.
+ */
 export const ROTATION: ApiResource<RotationStatus> = { path: '/v1/federation/rotation', kind: RotationStatus }
 
 /**
- * Returns the ID of the rotation that creates this management token. With it, the primary recognizes a repeated request,
- * and a client can tell whether a token file belongs to the current rotation. The ID does not reveal the secret.
+ * Derives a rotation's ID from the secret of the management token that the rotation creates. The primary datacenter
+ * uses the ID to recognize a retried request, and a client uses it to check whether a token file belongs to the current
+ * rotation. The ID does not reveal the secret.
  */
 export function rotationIdOf(managementSecret: string): string {
   const hex = createHash('sha256').update(`hanse rotation\n${managementSecret}`).digest('hex')

@@ -14,7 +14,10 @@ export interface WatchWithRetryOptions<T> {
   readonly retry: BackoffLimits
   /** Called for each value. Calls are sequential: each call starts only after the previous call has finished. */
   onValue(value: T): unknown
-  /** @param pauseMs - the delay until the next attempt */
+  /**
+   * Called when the watch fails, unless the error repeats the previous one.
+   * @param pauseMs - the delay until the next attempt
+   */
   onFailure(error: unknown, pauseMs: number): void
   /** Called when a value is processed after a reported failure. */
   onRecovery?(): void
