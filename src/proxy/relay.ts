@@ -106,7 +106,7 @@ export class Relay implements Drainable {
       // Free large chunks explicitly. If left to the garbage collector, chunks pile up by tens of MB and trigger many
       // full collections per second.
       const hasRoom = own ? to.write(chunk, (error) => error || own.transfer(0)) : to.write(chunk)
-      // Usually the kernel has accepted all of the data by now.
+      // Pause only if data is still buffered. Usually the kernel has already accepted the whole chunk.
       if (hasRoom || to.writableLength === 0) return
       from.pause()
       to.once('drain', () => from.resume())

@@ -12,7 +12,10 @@ const UNKNOWN_ENDPOINT = /not a recognized HTTP API endpoint|^404 page not found
 export const isUnknownEndpoint = (status: unknown, body: string): boolean =>
   status === 404 && UNKNOWN_ENDPOINT.test(body)
 
-/** @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint */
+/**
+ * Checks whether a failed config request was sent to an unsupported server.
+ * @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint
+ */
 export function throwIfUnsupportedServer(error: unknown): void {
   // Rethrow the error if an earlier call of this function has already converted it.
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error

@@ -16,8 +16,8 @@ import { type Drainable, Relay } from '../relay.ts'
 /** Timeouts for the steps of a new connection. */
 export interface StepTimeouts {
   /**
-   * Time from accept until the client sends the handshake message that follows its ClientHello. Covers receiving the
-   * ClientHello, all connect attempts, and the destination's part of the handshake.
+   * Maximum time from accepting a connection until the client sends the handshake message that follows its ClientHello.
+   * Covers receiving the ClientHello, all connect attempts, and the destination's part of the handshake.
    */
   readonly handshakeTimeoutMs: number
   /** Timeout for receiving the complete ClientHello. */
@@ -48,9 +48,9 @@ export interface ConnectionHost<C> {
    * and after `onNoEndpoint`, the gateway must call `cut()`.
    */
   onFault(connection: C, reason: 'no client hello' | 'no handshake in time', detail?: string): void
-  /** @param reason - why the last attempt failed */
+  /** Called when no endpoint accepted the connection. @param reason - why the last attempt failed */
   onNoEndpoint(connection: C, reason: string): void
-  /** @param upstream - the endpoint's socket, if the connection was relayed */
+  /** Called when the connection has closed. @param upstream - the endpoint's socket, if the connection was relayed */
   onEnd(connection: C, upstream: Socket | undefined): void
 }
 
@@ -181,14 +181,17 @@ export class GatewayConnection<T> implements Drainable {
     if (hello.complete) this.#host.onHello(this, hello.sni, this.#first)
   }
 
-  /** A client that disconnects before sending a byte was only checking that the port is open. */
+  /**
+   * Handles a disconnect before the ClientHello is complete. A client that sent no bytes is not reported as a fault,
+   * because it was only checking that the port is open.
+   */
   #clientLeft(): void {
     if (this.#step !== 'hello') return
     if (this.#first.length === 0 || this.#client?.destroyed) this.cut()
     else this.#host.onFault(this, 'no client hello', `the client disconnected after ${this.#first.length} bytes`)
   }
 
-  /** @param reason - why the previous attempt failed */
+  /** Connects to the next endpoint, if any is left. @param reason - why the previous attempt failed */
   #tryNext(attempts: Attempts, reason: string): void {
     if (this.#step !== 'connecting' || this.#client?.destroyed) return
     const { clock, limits } = this.#host

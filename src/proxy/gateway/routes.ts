@@ -83,7 +83,7 @@ export class Routes {
   readonly #wildcards: ReadonlyMap<string, readonly HostPort[]>
   readonly #elsewhere: ReadonlyMap<string, string>
 
-  /** @throws GATEWAY_TOO_MANY_ROUTES */
+  /** Indexes a route table. @throws GATEWAY_TOO_MANY_ROUTES */
   constructor(table: SniRoutes) {
     const routes = table.exact.size + table.wildcards.length
     if (routes > MAX_ROUTES) throw proxyError('GATEWAY_TOO_MANY_ROUTES', { routes, limit: MAX_ROUTES })

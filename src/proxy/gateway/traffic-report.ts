@@ -5,7 +5,7 @@ import { type Clock, formatHostPort, type HostPort, type Logger, messageOf, slee
 import type { HttpClient } from '#client'
 import type { TrafficCounters } from './traffic-counters.ts'
 
-/** The servers consider a gateway gone after three intervals without a report. */
+/** The interval between reports. The servers consider a gateway gone after three intervals without a report. */
 const REPORT_INTERVAL_MS = 5_000
 /** Retry interval after a 403, in case the token's permissions are changed. */
 const FORBIDDEN_RETRY_MS = 300_000

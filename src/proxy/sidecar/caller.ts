@@ -9,8 +9,8 @@ import { summarizeCertificate } from '#codec'
 export interface Peer {
   readonly certificate: X509Certificate | undefined
   /**
-   * Empty unless the certificate has exactly one URI SAN. Several URI SANs are not accepted, because other
-   * implementations might pick a different URI.
+   * The peer's SPIFFE ID. Empty unless the certificate has exactly one URI SAN. Several URI SANs are not accepted,
+   * because other implementations might pick a different URI.
    */
   readonly spiffeId: string
   readonly dnsNames: readonly string[]

@@ -21,7 +21,7 @@ export interface Destination extends Omit<RequestRoute, 'cluster'> {
   readonly dial: (signal: AbortSignal) => Promise<Socket>
   /** Whether the endpoint of a pooled connection would still be chosen for a new connection. */
   readonly isCurrent: (socket: Duplex) => boolean
-  /** Set if the request counts as traffic of the mesh. */
+  /** Records the request in the traffic metrics. Set only for outbound requests to an upstream. */
   readonly timer?: RequestTimer
 }
 

@@ -61,7 +61,10 @@ export class ExposedListeners {
     })
   }
 
-  /** @throws LISTEN_IN_USE or LISTEN_FAILED, naming the path; the other listeners are still opened */
+  /**
+   * Opens and closes listeners to match the proxy config.
+   * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the path; the other listeners are still opened
+   */
   async apply(proxyConfig: SidecarConfig): Promise<void> {
     const wanted = new Map(
       portsOf(proxyConfig).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]),
@@ -175,7 +178,10 @@ function portsOf(proxyConfig: SidecarConfig): ExposedPort[] {
   return [...ports.values()]
 }
 
-/** @param networks - CIDRs, such as `10.0.0.1/32` */
+/**
+ * Returns a function that tests whether an address is in any of the networks.
+ * @param networks - CIDRs, such as `10.0.0.1/32`
+ */
 function within(networks: readonly string[]): (address: string) => boolean {
   const list = new BlockList()
   for (const network of networks) {

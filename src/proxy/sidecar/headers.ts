@@ -46,7 +46,8 @@ export function groupHeaders(raw: readonly string[]): Map<string, readonly strin
 }
 
 /**
- * Node decodes header bytes as Latin-1, while Envoy compares the raw bytes with the UTF-8 encoding of a rule's value.
+ * Re-decodes a header as UTF-8, so that rules match as they do in Envoy. Node decodes header bytes as Latin-1, while
+ * Envoy compares the raw bytes with the UTF-8 encoding of a rule's value.
  */
 const asUtf8 = (bytes: string): string => (/[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes)
 
@@ -91,7 +92,7 @@ export function applyHeaderModifiers(raw: readonly string[], changes: readonly H
       ...(Remove ?? []).filter((name) => isModifiableHeader(name)),
     ]
     const keys = new Set(gone.map((name) => name.toLowerCase()))
-    // Envoy applies Set after Add.
+    // If a header is in both `Add` and `Set`, only the `Set` value remains, because Envoy applies `Set` last.
     const replaced = new Set((replacing ?? []).map(([name]) => name.toLowerCase()))
     const added = (adding ?? []).filter(([name]) => !replaced.has(name.toLowerCase()))
     pairs = [...pairs.filter(([name]) => !keys.has(name.toLowerCase())), ...(replacing ?? []), ...added]

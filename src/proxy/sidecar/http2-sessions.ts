@@ -33,7 +33,10 @@ export class Http2Sessions {
     this.#context = context
   }
 
-  /** @throws the error from dialing the destination */
+  /**
+   * Returns the pooled session for a destination, or opens a new session.
+   * @throws the error from dialing the destination
+   */
   to(destination: Destination): Promise<ClientHttp2Session> {
     const known = this.#pool.get(destination.name)
     if (known && !this.#closeIfStale(known)) return known.opened

@@ -89,7 +89,8 @@ export class Inbound {
   constructor(dependencies: ProxyDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
     this.#peers = new PeerConnections(dependencies.clock)
-    const onRefused = (_: Socket, reason: string) => dependencies.refused(reason, `limits: ${count}, ${timeoutMs} ms`)
+    const onRefused = (_: Socket, reason: string) =>
+      dependencies.refused(reason, `at most ${count} TLS handshakes may be pending, each for up to ${timeoutMs} ms`)
     this.#pending = new PendingConnections({ limit: count, timeoutMs, clock: dependencies.clock, onRefused })
   }
 
@@ -178,7 +179,8 @@ export class Inbound {
     }
     const mode = proxyConfig && this.#forwardingMode(proxyConfig, caller)
     if (!proxyConfig || !mode) {
-      // Envoy would accept the connection of an HTTP service, and deny the request that the caller opened it for.
+      // For an HTTP service, count the denial as a denied request, so that the metrics match Envoy's. Envoy accepts
+      // such a connection and then denies the request.
       const what = proxyConfig && isL7Protocol(proxyConfig.Public.Protocol) ? 'request' : 'connection'
       if (proxyConfig) this.#dependencies.traffic.denied(caller, what)
       socket.destroy()
@@ -219,7 +221,8 @@ export class Inbound {
     const context: RequestsContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
-      // The application's address and timeouts may have changed since the client connected.
+      // Read the current config for each request, because the application's address and timeouts may have changed since
+      // the client connected.
       destination: (sent) => {
         const { request, removedHeaders } = normalized(sent)
         const { LocalApp } = (current() ?? proxyConfig).Public
@@ -237,7 +240,7 @@ export class Inbound {
       allows: (request) => {
         const rules = current()
         if (rules && authorizeRequest(rules, call.caller, normalized(request).request)) return true
-        // The query string may contain secrets.
+        // Log only the path, because the query string may contain secrets.
         const [path] = request.target.split('?', 1)
         refused('permission', `"${call.caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)
         return false

@@ -7,15 +7,18 @@ import { IdentityMemo } from '#base'
 import { type ProxyIssuer, type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
 import type { Peer } from './caller.ts'
 
-/** What is known of the peer of an open connection. */
+/** The result of checking the issuer of a peer's certificate. It is retained while the connection is open. */
 export interface PeerIssuer {
-  /** The issuer's subject, without the case and the white space that X.509 ignores. */
+  /** The issuer's subject, normalized for comparison: in lower case and without white space. */
   readonly subject: string
   /** The datacenter in the peer's SPIFFE ID, in lower case. */
   readonly datacenter: string
-  /** Whether the peer is known to belong to that datacenter, because one of the datacenter's issuers has signed it. */
+  /** Whether the peer's certificate was signed by an issuer that belongs to the datacenter in the peer's SPIFFE ID. */
   readonly isBound: boolean
-  /** Why an enforced policy rejects the certificate; undefined if it does not. */
+  /**
+   * The reason why the issuer policy rejects the certificate. Undefined if the certificate is accepted or the policy is
+   * not enforced.
+   */
   readonly mismatch: string | undefined
 }
 
@@ -23,27 +26,29 @@ const certificates = new IdentityMemo<X509Certificate>()
 const certificateOf = (issuer: ProxyIssuer) => certificates.get([issuer], () => new X509Certificate(issuer.CertPEM))
 const canonical = (subject: string) => subject.replace(/\\[0-9a-f]{2}|\\?\s/gi, '').toLowerCase()
 
-/** Examines the certificate of a connection whose handshake has just finished. */
+/** Checks a peer's certificate against the issuer policy, after the TLS handshake. */
 export function peerIssuer(peer: Peer, policy: ProxyIssuerPolicy | null): PeerIssuer {
   const { certificate: leaf, spiffeId: uri, dnsNames } = peer
   const datacenter = parseServiceSpiffeId(uri)?.datacenter.toLowerCase() ?? ''
   const subject = leaf?.issuer ?? ''
-  // The signature is verified, because a CA can give a further CA any subject.
+  // Verify the signature as well as the issuer name, because another CA could create a sub-CA with the same subject.
   const hasSigned = (issuer: ProxyIssuer) =>
     issuer.Datacenter === datacenter && issuer.Subject === subject && !!leaf?.verify(certificateOf(issuer).publicKey)
   const isBound = policy?.Issuers.some(hasSigned) ?? false
-  // Envoy makes the same two demands, because its RBAC neither decodes a URI nor tells a DNS SAN from a URI SAN.
+  // Require that the URI contains the datacenter without percent-encoding, and that no DNS SAN contains a slash. Envoy
+  // sidecars enforce the same two rules, because Envoy's RBAC filter does not decode URIs and does not distinguish DNS
+  // SANs from URI SANs.
   const isPlain = uri.toLowerCase().includes(`/dc/${datacenter}/svc/`) && !dnsNames.some((name) => name.includes('/'))
   const mismatch =
     !policy?.Enforced || (isBound && isPlain)
       ? undefined
-      : `the certificate of ${JSON.stringify(uri)} is from ${JSON.stringify(subject)}, which is not an issuer of the datacenter that it names`
+      : `the certificate of ${JSON.stringify(uri)} was issued by ${JSON.stringify(subject)}, which is not an issuer of the datacenter in that SPIFFE ID`
   return { subject: canonical(subject), datacenter, isBound, mismatch }
 }
 
 /**
- * Returns why a policy revokes a peer, or undefined if it does not. An issuer that has only been replaced is not
- * revoked, so a rotation leaves open connections alone.
+ * Returns a message if the policy has revoked the peer's datacenter or issuer, and undefined otherwise. Replacing an
+ * issuer does not revoke it, so a routine rotation does not close open connections.
  */
 export function revocationOf(peer: PeerIssuer, policy: ProxyIssuerPolicy | null): string | undefined {
   if (policy?.RevokedDatacenters.includes(peer.datacenter)) return `datacenter "${peer.datacenter}" is revoked`

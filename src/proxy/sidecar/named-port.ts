@@ -7,8 +7,9 @@ import { inboundPorts, type SidecarConfig, sniRules } from '#mesh'
 const selections = new IdentityMemo<readonly { readonly sni: RegExp; readonly config: SidecarConfig | undefined }[]>()
 
 /**
- * Returns the proxy config that applies to connections with this SNI: its address and protocol are those of the
- * selected port. The built-in sidecar does not serve additional registrations.
+ * Returns the proxy config that applies to connections with this SNI, with the application address and protocol of the
+ * port that the SNI selects. The built-in sidecar serves only the ports of its own service, not additional services
+ * registered for the same proxy.
  *
  * @returns undefined if the sidecar has no such service or port
  */

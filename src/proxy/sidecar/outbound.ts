@@ -147,7 +147,12 @@ export class Outbound {
     })
     const isFull = Limits.MaxConnections > 0 && open.connections >= Limits.MaxConnections
     if (this.#sockets.size >= MAX_CONNECTIONS || isFull) {
-      refused('limit', isFull ? `MaxConnections of "${ID}"` : `more than ${MAX_CONNECTIONS} connections to upstreams`)
+      refused(
+        'limit',
+        isFull
+          ? `upstream "${ID}" has reached its MaxConnections limit`
+          : `more than ${MAX_CONNECTIONS} connections to upstreams`,
+      )
       socket.destroy()
       return
     }
@@ -190,7 +195,7 @@ export class Outbound {
       allows: () => {
         const { MaxConcurrentRequests } = open.upstream.Limits
         if (MaxConcurrentRequests === 0 || activeRequests(open) < MaxConcurrentRequests) return true
-        refused('limit', `MaxConcurrentRequests of "${open.upstream.ID}"`)
+        refused('limit', `upstream "${open.upstream.ID}" has reached its MaxConcurrentRequests limit`)
         return false
       },
       denial: OVERFLOW_REPLY,
@@ -214,7 +219,7 @@ export class Outbound {
     })
   }
 
-  /** @throws SIDECAR_NO_ENDPOINT */
+  /** Tries a cluster's endpoints in turn and returns the first connection that succeeds. @throws SIDECAR_NO_ENDPOINT */
   async #connect(upstream: ResolvedUpstream, cluster: string, how: DialSettings): Promise<Socket> {
     const { random, traffic } = this.#dependencies
     const isAvoided = (attempt: DialAttempt) => this.#unreachable.isAvoided(attempt)
@@ -241,7 +246,7 @@ export class Outbound {
     throw proxyError('SIDECAR_NO_ENDPOINT', { upstream: upstream.ID, reason })
   }
 
-  /** The callee of a cluster's calls unless they fail over. */
+  /** Returns the SPIFFE ID of a cluster's first target, which receives the traffic when there is no failover. */
   #firstCalleeOf(cluster: string): string {
     return calleeOf(this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)?.Targets[0])
   }
@@ -330,7 +335,7 @@ function activeRequests({ requests }: OpenUpstream): number {
 /** Returns a listener's identity. A different address or socket mode means a different listener. */
 const keyOf = ({ Listener: { Name, SocketMode } }: ResolvedUpstream): string => `${Name} ${SocketMode}`
 
-/** @throws SIDECAR_SOCKET_MODE */
+/** Parses the octal file mode of a Unix socket. @throws SIDECAR_SOCKET_MODE */
 function socketMode(path: string, mode: string): { readonly mode?: number } {
   if (mode === '') return {}
   if (!/^[0-7]{3,4}$/.test(mode)) throw proxyError('SIDECAR_SOCKET_MODE', { path, mode })

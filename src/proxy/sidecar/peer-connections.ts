@@ -1,5 +1,6 @@
 /**
- * Applies the issuer policy to the mTLS connections of one direction, both when they open and when the policy changes.
+ * Enforces the issuer policy on a sidecar's inbound or outbound mTLS connections. A connection is checked when it opens
+ * and again whenever the policy changes.
  */
 import type { TLSSocket } from 'node:tls'
 import type { Clock, Timer } from '#base'
@@ -8,8 +9,9 @@ import type { Peer } from './caller.ts'
 import { type PeerIssuer, peerIssuer, revocationOf } from './issuers.ts'
 
 /**
- * How long a connection whose issuer was never checked stays open once the policy is enforced. Its certificate may be
- * honest or not. This is the time for which Envoy drains such a connection.
+ * How long an existing connection with an unverified issuer stays open after enforcement of the issuer policy begins.
+ * The connection is not closed immediately, because its certificate may be legitimate. Envoy drains such connections
+ * for the same time.
  */
 export const UNBOUND_DRAIN_MS = 600_000
 
@@ -26,7 +28,7 @@ export class PeerConnections {
   /**
    * Tracks a new connection if the policy accepts its peer.
    *
-   * @returns the reason if the caller must close the connection
+   * @returns the reason if the peer is rejected, in which case the calling code must close the socket
    */
   admit(socket: TLSSocket, identity: Peer): string | undefined {
     const peer = peerIssuer(identity, this.#policy)
@@ -37,7 +39,7 @@ export class PeerConnections {
     return undefined
   }
 
-  /** Closes the connections of revoked peers. */
+  /** Applies a new issuer policy, and closes the connections of the peers that it revokes. */
   apply(policy: ProxyIssuerPolicy | null): void {
     const wasEnforced = this.#policy?.Enforced
     this.#policy = policy

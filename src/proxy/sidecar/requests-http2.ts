@@ -169,7 +169,10 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
   )
 }
 
-/** Node rejects an array as the value of some headers, even if the array has a single element. */
+/**
+ * Unwraps a list with a single value. Node rejects an array as the value of some headers, even if the array has a
+ * single element.
+ */
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {

@@ -39,7 +39,10 @@ export interface RequestsContext {
   readonly clock: Clock
   /** Returns the response to a request that is rejected or redirected before `allows` is called. */
   readonly rejects?: (request: CallRequest) => LocalReply | undefined
-  /** Called before each request, and again for requests in progress when the intentions change. */
+  /**
+   * Returns whether a request is allowed. Called before each request, and again for requests in progress when the
+   * intentions change.
+   */
   readonly allows: (request: CallRequest) => boolean
   /** The response to requests that `allows` denies. */
   readonly denial: LocalReply
@@ -199,7 +202,8 @@ export class Http1Requests {
     const destination = served.connection.context.destination(call)
     const upgrade = ['Connection', 'Upgrade', 'Upgrade', 'websocket']
     const forwarded = forward(request, served, destination, upgrade)
-    // A WebSocket counts when its handshake ends, and its lifetime is not a latency.
+    // In the traffic metrics, a WebSocket is one request, counted when the upgrade completes. No latency is recorded,
+    // because the connection's lifetime is not a response time.
     const { timer } = destination
     let hasResponse = false
     socket.once('close', () => forwarded.destroy())
@@ -281,7 +285,8 @@ function proxyRequest(
   })
   if (hasBody(request)) {
     request.pipe(forwarded)
-    // After an early response, the rest of the body is discarded. Unread, it would block the client's connection.
+    // If the response finishes before the request body, discard the rest of the body. Unread data would block the
+    // client's connection.
     response.once('close', () => request.unpipe(forwarded).resume())
   } else {
     request.resume()
@@ -293,7 +298,7 @@ function proxyRequest(
 function limitTime(request: IncomingMessage, response: ServerResponse, destination: Destination, clock: Clock): void {
   if (destination.timeoutMs === 0) return
   request.once('end', () => {
-    // A response can end before its request does.
+    // Start no timer if the response finished before the request body was fully received.
     if (response.destroyed) return
     const timer = clock.after(destination.timeoutMs, () => {
       destination.timer?.failed()

@@ -8,7 +8,9 @@ import { proxyError } from '../errors.ts'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
 import { type ConfigGracePeriods, ProxyConfigExpiry } from './config-expiry.ts'
 
-/** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
+/**
+ * The retry backoff. It is short so that sidecars reconnect promptly after an agent restart, which takes only seconds.
+ */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 /**
  * Wait time of each blocking query. The wait time also bounds how long it takes to notice that the token has lost its
@@ -81,7 +83,10 @@ export async function watchSidecarConfig(
   expiry.stop()
 }
 
-/** Targets with pending endpoints, as after a server restart, keep the endpoints from the previous config. */
+/**
+ * Copies endpoints from the previous config into targets whose endpoints the server has not loaded yet (`Pending`), for
+ * example after a server restart.
+ */
 export function withKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
   if (!proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return proxyConfig
   // Targets are not matched by name, because a target's name changes when a failover is added.

@@ -94,7 +94,7 @@ test('TLS sessions are not resumed, because a client certificate may have expire
   const { Leaf, Roots } = sidecarConfigOf({ service: 'web', port: 0 })
   const caller = { ca: [...Roots], cert: Leaf.CertPEM, key: Leaf.PrivateKeyPEM, checkServerIdentity: () => undefined }
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
-  // The same after the sidecar's certificate is renewed.
+  // Repeat the check after the sidecar's certificate is renewed.
   await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app }))
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
 })

@@ -49,7 +49,7 @@ async function withFailover(protocol: string, app: Server, rules: Wanted['rules'
 
 type Count = Exclude<keyof TrafficSample, 'Peer' | 'PeerDatacenter' | 'IsInbound' | 'Latency'>
 
-/** Takes reports until the sums for a peer are as wanted. @returns all samples */
+/** Collects reports until a peer's totals reach the expected values. @returns all samples */
 async function counted(proxy: Sidecar, peer: string, wanted: Partial<Record<Count, number>>): Promise<TrafficSample[]> {
   const all: TrafficSample[] = []
   const sum = (name: Count) => all.reduce((total, each) => total + (each.Peer === peer ? each[name] : 0), 0)
@@ -111,7 +111,7 @@ test('HTTP/1.1 requests count for the failover target that got them, and only 5x
     { Requests: 0, FailedConnections: 1 },
   )
   assert.deepEqual(api.traffic.take(), [])
-  // Without any connection, the error is that of the service which the application asked for.
+  // If no connection succeeds, the error is attributed to the service that the application requested.
   api.close()
   assert.equal(await get(port, '/200'), 503)
   assertLatency(await counted(web, 'down', { Requests: 1, Errors: 1 }), 0)

@@ -3,7 +3,7 @@
  * denied.
  *
  * The figures mean the same as Envoy's cluster statistics. A request counts once, however often it is retried.
- * Connections and bytes are those between this sidecar and the callee.
+ * Connections and bytes are measured between this sidecar and the callee.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
@@ -11,25 +11,32 @@ import { TrafficSample } from '#codec'
 import { parseServiceSpiffeId } from '#mesh'
 import { GRPC_SERVER_ERRORS, LatencySketch, MAX_REPORT_SAMPLES } from '#traffic'
 
-/** Each direction has its own half of a report, so that denied callers cannot displace the upstreams. */
+/**
+ * Maximum number of services tracked per direction. Inbound and outbound each get half of a report's samples, so that a
+ * flood of denied callers cannot crowd out the upstreams.
+ */
 const MAX_PEERS = MAX_REPORT_SAMPLES / 2
 
 /**
- * Measures one request. It counts when its response begins or it fails, so a long stream counts while it is open, and a
- * request that the caller cancels earlier does not count.
+ * Records one request in the traffic metrics. The request is counted as soon as its response starts or it fails, so a
+ * long-lived stream is counted without waiting for its end. A request that the client cancels before the response
+ * starts is not counted.
  */
 export interface RequestTimer {
-  /** Restarts the clock when the request's body has ended, because an upload is not the callee's latency. */
+  /** Restarts the latency measurement once the request body has been sent, so that upload time is excluded. */
   sent(): void
-  /** Notes the connection of the latest attempt, whose callee the request counts for. */
+  /**
+   * Records the upstream connection of the latest attempt. The request is attributed to the service behind that
+   * connection.
+   */
   attempted(socket: object | undefined): void
-  /** The callee's final response has begun. */
+  /** Records the start of the final response, after any retries. */
   responded(status: number | undefined): void
-  /** The response's headers or trailers have this `grpc-status`, if any. */
+  /** Records the `grpc-status` from the response's headers or trailers, if present. */
   grpcStatus(value: unknown): void
-  /** The callee gave no response, or the request has timed out. */
+  /** Records an error: the upstream sent no response, or the request timed out. */
   failed(): void
-  /** The response has ended normally, so its latency is known. */
+  /** Records the latency of a response that completed normally. */
   completed(): void
 }
 
@@ -49,25 +56,34 @@ class PeerCounts {
 
 interface MeteredSocket {
   readonly callee: string
-  /** The socket's byte counts that have already been added to the callee's. */
+  /** The socket's byte counts that have already been added to the upstream service's totals. */
   sent: number
   received: number
 }
 
-/** Peers are named by SPIFFE ID. Traffic with a peer that is not a service is not reported. */
+/**
+ * Accumulates traffic counters for each remote service, keyed by SPIFFE ID. Traffic is not reported if the SPIFFE ID
+ * does not identify a service.
+ */
 export class TrafficMeter {
   readonly #clock: Clock
   readonly #callees = new Map<string, PeerCounts>()
   readonly #callers = new Map<string, PeerCounts>()
   readonly #open = new Map<Socket, MeteredSocket>()
-  /** Outlives `#open`, because a request can end after its connection has closed. */
+  /**
+   * The upstream service of each socket. Unlike in `#open`, entries remain after the socket closes, because a request
+   * can end after its connection has closed.
+   */
   readonly #calleeOf = new WeakMap<object, string>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Counts a connection to a callee. Its bytes are read from the socket's own counters, so relaying costs no more. */
+  /**
+   * Counts a connection to a callee. Its bytes are read from the socket's own counters, so metering adds no work per
+   * relayed chunk.
+   */
   connected(callee: string, socket: Socket): void {
     countsIn(this.#callees, callee).counts.Connections++
     if (socket.destroyed) return
@@ -85,8 +101,10 @@ export class TrafficMeter {
   }
 
   /**
-   * @param intended - returns the callee to blame if the request gets no connection
-   * @param protocol - the upstream's; as in Envoy, gRPC statuses count only if it is `grpc`
+   * Starts measuring an outbound request.
+   *
+   * @param intended - returns the service to attribute the request to if no connection is established
+   * @param protocol - the upstream's protocol; as in Envoy, gRPC error statuses are counted only for `grpc`
    */
   request(intended: () => string, protocol: string): RequestTimer {
     let startMs = this.#clock.nowMs()
@@ -94,7 +112,7 @@ export class TrafficMeter {
     let isCounted = false
     let isError = false
     let isMeasured = false
-    // Reports are taken while a request is in progress, so the callee's counts cannot be kept.
+    // Look up the counters on each use, because `take()` may discard them while the request is in progress.
     const peer = () => {
       callee ??= intended()
       return countsIn(this.#callees, callee)
@@ -137,7 +155,7 @@ export class TrafficMeter {
     if (what === 'request') counts.Requests++
   }
 
-  /** Returns the traffic since the previous call. */
+  /** Returns the traffic since this method was last called, and resets the counters. */
   take(): TrafficSample[] {
     for (const [socket, metered] of this.#open) this.#addBytes(socket, metered).counts.OpenConnections++
     const samples = [...samplesOf(this.#callees, false), ...samplesOf(this.#callers, true)]
@@ -161,7 +179,10 @@ export class TrafficMeter {
   }
 }
 
-/** Returns a peer's counts. Beyond the limit, they are not kept. */
+/**
+ * Returns a service's counters, creating them if needed. Once MAX_PEERS services are tracked, a new service gets
+ * throwaway counters that are never reported.
+ */
 function countsIn(peers: Map<string, PeerCounts>, peer: string): PeerCounts {
   const known = peers.get(peer)
   if (known) return known

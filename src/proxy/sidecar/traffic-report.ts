@@ -8,10 +8,13 @@ import { REPORT_INTERVAL_MS } from '#traffic'
 import { isUnknownEndpoint } from '../unsupported-server.ts'
 import type { TrafficMeter } from './traffic-meter.ts'
 
-/** Time between reports to a server that does not collect traffic, which an upgrade or a restart may change. */
+/**
+ * The report interval while the server does not collect traffic. The sidecar keeps trying, because a server upgrade or
+ * restart may enable collection.
+ */
 export const UNWANTED_INTERVAL_MS = 60_000
 const TIMEOUT_MS = 2_000
-/** The status with which a server says that traffic collection is disabled. */
+/** The HTTP status that a server returns if traffic collection is disabled. */
 const DISABLED = 204
 
 interface ReportDependencies {
@@ -21,10 +24,11 @@ interface ReportDependencies {
 }
 
 /**
- * Reports at every interval, even without traffic, so that the server can tell an idle sidecar from a silent one. When
- * the signal aborts, sends a last report and resolves.
+ * Reports at every interval, even without traffic, so that the server can distinguish an idle sidecar from a sidecar
+ * that has stopped reporting. When the signal aborts, sends a last report and resolves.
  *
- * A failed report is not sent again: the server may have counted it, and would otherwise count it at the wrong time.
+ * A failed report is not retried. If the server did receive it, a retry would count the traffic twice; if not, the
+ * traffic would be attributed to the wrong time.
  */
 export async function reportSidecarTraffic(
   proxyId: string,
@@ -39,12 +43,13 @@ export async function reportSidecarTraffic(
     await pause(isWanted ? REPORT_INTERVAL_MS : UNWANTED_INTERVAL_MS)
     if (isWanted) continue
     if (signal.aborted) return
-    // The server would take a minute's traffic for that of one interval.
+    // Discard the counts from the long pause. If they were sent, the server would attribute a whole minute of traffic
+    // to one report interval.
     meter.take()
   }
 }
 
-/** @returns false if the server does not collect traffic */
+/** Sends one report. @returns false if the server does not collect traffic */
 async function send(proxyId: string, report: TrafficReport, { client, log }: ReportDependencies): Promise<boolean> {
   const failed = (error: string) => log.debug('failed to report traffic to the agent', { error })
   try {

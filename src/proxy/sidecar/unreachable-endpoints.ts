@@ -57,7 +57,7 @@ export class UnreachableEndpoints {
   }
 }
 
-/** The key includes the SNI, because one gateway address serves many targets. */
+/** Returns the map key for an endpoint. The key includes the SNI, because one gateway address serves many targets. */
 function addressOf({ target, endpoint }: DialAttempt): string {
   return `${target.SNI} ${formatHostPort(endpoint.Address, endpoint.Port)}`
 }
