@@ -1,5 +1,5 @@
 /**
- * Merging the tallies of several servers into figures.
+ * Tests merging several servers' traffic counters and computing statistics from them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,6 @@
 /**
- * Merges the tallies of servers and datacenters, and turns them into the figures that users see.
+ * Merges the traffic counters (tallies) from several servers and datacenters, and computes the statistics that users
+ * see: request rates, success rates and latency percentiles.
  */
 import type { EdgeTally, TrafficFigures } from '#codec'
 import { Packer } from './packing.ts'
@@ -10,10 +11,16 @@ import { CALLEE_COUNTS, CALLER_COUNTS, COUNTS } from './tally.ts'
 const MS_PER_S = 1000
 const sketch = new LatencySketch()
 
-/** A sum that the wire format can still carry, whatever another datacenter has claimed. */
+/**
+ * Adds two counts, capped at the largest safe integer, so that the sum can be encoded even if another datacenter
+ * reports huge values.
+ */
 const plus = (left: number, right: number): number => Math.min(left + right, Number.MAX_SAFE_INTEGER)
 
-/** Returns one tally for each edge and step. The counts and percentiles do not depend on the order of the input. */
+/**
+ * Sums the counters that have the same source, destination and time interval. The counts and percentiles do not depend
+ * on the order of the input.
+ */
 export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
   const groups = Map.groupBy(
     tallies,
@@ -35,11 +42,11 @@ export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
 }
 
 /**
- * Keeps only what a datacenter can know: the calls of its own services, and the denials by its own services. Malformed
- * tallies are dropped.
+ * Sanitizes the traffic counters that a datacenter returned. A datacenter may report only the calls that its own
+ * services made or denied, so all other counts are removed. Malformed records are dropped too.
  *
- * @param datacenter - the datacenter that was asked, not a name from its response
- * @param steps - the number of steps that it was asked for
+ * @param datacenter - the queried datacenter; never take this name from the response
+ * @param steps - the number of time intervals in the query
  */
 export function talliesOfDatacenter(tallies: readonly EdgeTally[], datacenter: string, steps: number): EdgeTally[] {
   return tallies.flatMap((tally) => {
@@ -62,9 +69,10 @@ export function talliesOfDatacenter(tallies: readonly EdgeTally[], datacenter: s
 }
 
 /**
- * Returns the figures of one edge, or of the sum of several, over one step.
+ * Computes the combined statistics of one or more edges (source and destination pairs) for one time interval.
  *
- * @param edges - from `mergeTallies`, because the caller's and the callee's view of a denial must meet in one tally
+ * @param edges - must come from `mergeTallies`. Both proxies can report the same denial, and it is counted once only if
+ *   both reports are in the same record.
  */
 export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): TrafficFigures {
   const sum = {
@@ -81,14 +89,16 @@ export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): Traff
   sketch.clear()
   for (const edge of edges) {
     const isHttp = edge.Requests > 0 || edge.DeniedRequests > 0
-    // The caller has counted a request that the callee denied, unless its report is late or missing. It has counted it
-    // as an error too if the callee closed the connection instead of responding with 403.
+    // Avoid counting a denied request twice. The caller's proxy already includes the request in `Requests`, unless its
+    // report is late or missing. If the callee closed the connection instead of responding with 403, the request is in
+    // the caller's `Errors` too.
     const denied = isHttp ? edge.DeniedAtCallee : 0
     const sent = Math.max(edge.Requests, denied)
     const closed = Math.max(0, denied - edge.DeniedRequests)
     const errors = Math.min(Math.max(0, edge.Errors - closed), sent - denied)
     successes += sent - denied - errors
-    // Both ends may report a connection that the callee refused during the TLS handshake.
+    // Use the maximum instead of the sum, because both proxies may report a connection that the callee refused during
+    // the TLS handshake.
     const deniedInAll = Math.max(edge.DeniedAtCallee, edge.DeniedAtCaller)
     sum.Requests = plus(sum.Requests, isHttp ? sent - denied + deniedInAll : 0)
     sum.Errors = plus(sum.Errors, errors)

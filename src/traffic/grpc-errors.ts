@@ -1,5 +1,5 @@
 /**
- * The gRPC statuses that count as errors, in every data plane.
+ * The gRPC statuses that count as errors, for both Envoy and the built-in sidecar.
  */
 
 /**

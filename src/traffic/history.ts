@@ -1,24 +1,28 @@
 /**
- * The last hour of tallies, packed into one byte array per time slot.
+ * Stores the last hour of traffic counters (tallies), packed into one byte array per time slot.
  *
- * A slot has one record for each row that was active in it, in the order of the rows' IDs: the difference to the
- * previous ID, the length, and a packed `Tally`. Idle rows cost nothing. As slots age, they merge into coarser ones.
+ * A row is one time series, such as the traffic between two services. A slot contains one record for each row that had
+ * traffic, sorted by row ID. Each record consists of the difference from the previous row ID, a length and a packed
+ * `Tally`. Idle rows use no space. As slots age, they are merged into slots that cover longer periods.
  */
 import { Packer, Unpacker } from './packing.ts'
 import { Tally } from './tally.ts'
 import { slotStart, TIER_MARGIN_MS, TIERS } from './windows.ts'
 
-/** What the history keeps tallies for. */
+/** One time series in the history, such as the traffic between two services. */
 export interface Row {
-  /** Positive, and never reused. */
+  /** The row's ID: a positive integer that is never reused. */
   readonly id: number
 }
 
-/** What the history needs from the owner of the rows. */
+/** The callbacks that the history uses to list its rows and to report their memory use. */
 export interface Rows<R extends Row> {
-  /** Every row that has records, in the order of their IDs. */
+  /** Returns all rows that have records, sorted by ID. */
   all(): Iterable<R>
-  /** Reports a change in the size of a row's records. The sum is 0 exactly when the row has none. */
+  /**
+   * Called when a row's records grow or shrink by `bytes`. A row's changes add up to 0 exactly when it has no records
+   * left.
+   */
   resized(row: R, bytes: number): void
 }
 
@@ -27,7 +31,10 @@ interface Slot {
   readonly bytes: Uint8Array<ArrayBuffer>
 }
 
-/** The size at which the current second's records are merged early. */
+/**
+ * Maximum size of the buffer for the current second. Above this size, the buffer is compacted into a slot without
+ * waiting for the second to end.
+ */
 const MAX_LOG_BYTES = 1 << 20
 const FINEST_MS = TIERS[0].slotMs
 
@@ -35,7 +42,10 @@ class Cursor extends Unpacker {
   #id = 0
   #end = 0
 
-  /** Adds the record of a row to `tally`, and returns its size, or 0. IDs must ascend from call to call. */
+  /**
+   * Adds a row's record to `tally`. Returns the record's size in bytes, or 0 if the slot has no record for the row.
+   * Must be called in ascending order of row ID.
+   */
   addTo(tally: Tally, id: number): number {
     while (this.#id < id) {
       if (this.#end >= this.bytes.length) return 0
@@ -56,7 +66,7 @@ class SlotWriter {
   readonly #record = new Packer()
   #id = 0
 
-  /** Returns the size of the record. */
+  /** Appends a row's record, and returns the record's size in bytes. */
   write(id: number, tally: Tally): number {
     this.#record.length = 0
     tally.pack(this.#record)
@@ -72,15 +82,16 @@ class SlotWriter {
   }
 }
 
-/** Keeps tallies by row and time. */
+/** An in-memory time series store for traffic counters, which downsamples data as it ages. */
 export class History<R extends Row> {
   readonly #rows: Rows<R>
-  /** The slots of each of `TIERS`, oldest first. */
+  /** One list of time slots for each resolution in `TIERS`, with the oldest slot first. */
   readonly #tiers: Slot[][] = TIERS.map(() => [])
   readonly #tally = new Tally()
   /**
-   * The tallies of the current second in the order of their arrival, with the row and the end offset of each. The
-   * arrays are reused: whatever lives for a second reaches V8's old generation, and stays there for minutes.
+   * The packed counters received in the current second, in arrival order. `#loggedRows` and `#loggedEnds` hold each
+   * entry's row and end offset. The arrays are reused, because an object that lives for a second is promoted to V8's
+   * old generation and is then not freed for minutes.
    */
   readonly #log = new Packer()
   readonly #loggedRows: (R | undefined)[] = []
@@ -102,10 +113,14 @@ export class History<R extends Row> {
     if (this.#log.length > MAX_LOG_BYTES) this.#closeSlot()
   }
 
-  /** Moves on to the second of `nowMs`, and merges or drops the slots that are due. Returns whether time has moved. */
+  /**
+   * Advances the history to `nowMs`, downsampling old slots and dropping expired slots. Returns whether a new second
+   * has started.
+   */
   advance(nowMs: number): boolean {
     const currentMs = slotStart(nowMs, FINEST_MS)
-    // Slots stay in order: the history waits out a small step back of the clock, and starts again after a large one.
+    // Slots must stay in time order even if the clock goes backwards. After a small jump, stay in the current slot
+    // until the clock catches up. After a large jump, discard the whole history.
     const isSetBack = currentMs < this.#currentMs - TIER_MARGIN_MS
     if (currentMs <= this.#currentMs && !isSetBack) return false
     this.#closeSlot()
@@ -152,14 +167,15 @@ export class History<R extends Row> {
     this.#log.length = 0
   }
 
-  /** Merges slots into `writer`, or drops them if there is none. */
+  /** Merges slots into `writer`, or discards them if no writer is given. */
   #merge(slots: readonly Slot[], writer?: SlotWriter): void {
     const cursors = slots.map(({ bytes }) => new Cursor(bytes))
     for (const row of this.#rows.all()) {
       const before = this.#sum(cursors, row)
       if (before > 0) this.#rows.resized(row, (writer?.write(row.id, this.#tally) ?? 0) - before)
     }
-    // This frees the memory now. V8 would wait until tens of megabytes of old slots had piled up.
+    // Detach the buffers to free their memory now. The garbage collector would wait until tens of megabytes of old
+    // slots had piled up.
     for (const { bytes } of slots) bytes.buffer.transfer(0)
   }
 
@@ -171,11 +187,12 @@ export class History<R extends Row> {
   }
 
   /**
-   * Sums the slots that start in each step, without the current second.
+   * Returns each row's totals per query interval (step). A slot belongs to the interval in which it starts. The current
+   * second is excluded.
    *
    * @param bounds - the ascending boundaries of the steps
-   * @param rows - in the order of their IDs
-   * @returns each row and step with traffic; the tally is valid until the next one is requested
+   * @param rows - the rows to read, sorted by ID
+   * @returns each row and step with traffic; the tally object is reused, so it is valid only until the next iteration
    */
   *read(bounds: readonly number[], rows: Iterable<R>): Generator<[row: R, step: number, tally: Tally]> {
     const slots = this.#tiers.toReversed().flat()

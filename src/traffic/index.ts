@@ -1,5 +1,6 @@
 /**
- * traffic/: the last hour of the traffic that proxies report, and the merging of several servers' parts. Pure.
+ * traffic/: stores the last hour of the traffic metrics that proxies report, and merges the query results of several
+ * servers. This module does no I/O.
  */
 
 export { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'

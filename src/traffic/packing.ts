@@ -16,7 +16,7 @@ export class Packer {
     this.bytes = larger
   }
 
-  /** Values above 2^53 saturate. */
+  /** Appends an unsigned varint. Values above 2^53 are clamped. */
   uint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES)
     let rest = Math.min(value, Number.MAX_SAFE_INTEGER)
@@ -24,19 +24,22 @@ export class Packer {
     this.bytes[this.length++] = rest
   }
 
-  /** Appends what `other` has packed. */
+  /** Appends the bytes written to `other`. */
   append(other: Packer): void {
     this.#reserve(other.length)
     for (let at = 0; at < other.length; at++) this.bytes[this.length++] = other.bytes[at] ?? 0
   }
 
-  /** Returns a copy without spare room. */
+  /** Returns a copy of the written bytes. */
   copy(): Uint8Array<ArrayBuffer> {
     return this.bytes.slice(0, this.length)
   }
 }
 
-/** Reads integers. Input may come from another datacenter: whatever the bytes are, every result is finite. */
+/**
+ * Reads varints from a byte array. The input may be untrusted data from another datacenter, so even malformed bytes
+ * decode to finite numbers.
+ */
 export class Unpacker {
   readonly bytes: Uint8Array
   at = 0

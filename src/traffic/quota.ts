@@ -1,31 +1,36 @@
 /**
- * Shares a limited resource among the reporting services, so that no tenant can use up another's part.
+ * Fair-share quotas for the traffic store's resources, such as memory, so that one service or namespace cannot starve
+ * the others.
  */
 import { splitQualifiedName } from '#base'
 
 /** The limits of a `Quota`. */
 export interface QuotaLimits {
-  /** What one service may use. */
+  /** The maximum usage of one service. */
   readonly perService: number
-  /** Above this total, only services below their fair share get more, until the total is a quarter larger. */
+  /**
+   * The soft limit for all services together. Above it, only services that are below their fair share may allocate
+   * more, up to a hard limit of 125% of this value.
+   */
   readonly total: number
 }
 
 const RESERVE = 0.25
 
-/** What one service uses. */
+/** One service's current usage of a quota. */
 export interface Account {
   readonly namespace: string
   used: number
 }
 
 /**
- * A fair share is an equal part for each namespace, divided equally among its services: a tenant gains nothing by
- * creating more services. Nothing is ever taken from a service; what it uses expires.
+ * Tracks and limits each service's usage of one resource. A service's fair share is the total divided equally among
+ * namespaces, and then equally among the namespace's services, so a tenant gains nothing by creating more services.
+ * Nothing is evicted: usage falls only as data expires.
  */
 export class Quota {
   readonly #limits: QuotaLimits
-  /** What each namespace uses, and how many of its services use something. */
+  /** Each namespace's total usage, and the number of its services with non-zero usage. */
   readonly #namespaces = new Map<string, { used: number; services: number }>()
   used = 0
 
@@ -44,12 +49,13 @@ export class Quota {
     const namespace = this.#namespaces.get(account.namespace)
     const share = total / (this.#namespaces.size + (namespace === undefined ? 1 : 0))
     const services = (namespace?.services ?? 0) + (account.used === 0 ? 1 : 0)
-    // A namespace that is over its share leaves half of the reserve to the others, however many services it adds.
+    // A namespace that exceeds its fair share may use only half of the headroom above `total`, no matter how many
+    // services it has. The other half stays available to other namespaces.
     const reserve = (namespace?.used ?? 0) + amount <= share ? RESERVE : RESERVE / 2
     return account.used + amount <= share / services && this.used + amount <= total * (1 + reserve)
   }
 
-  /** @param amount - negative to give something back */
+  /** Adds `amount` to a service's usage. A negative amount releases quota. */
   charge(account: Account, amount: number): void {
     const namespace = this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
     if (namespace.services === 0) this.#namespaces.set(account.namespace, namespace)

@@ -1,17 +1,20 @@
 /**
- * Validates the samples of a report, and converts them to tallies.
+ * Validates the samples in a proxy's traffic report, and converts them to the counters that the store uses.
  */
 import { isWildcardName } from '#base'
 import type { TrafficSample } from '#codec'
 import { AT, type Tally } from './tally.ts'
 
-/** The most samples that the store reads from one report. */
+/** Maximum number of samples that the store reads from one report. */
 export const MAX_REPORT_SAMPLES = 2000
-/** The most latency points in one sample. */
+/** Maximum number of latency points in one sample. */
 export const MAX_LATENCY_POINTS = 512
 /** The longest service or datacenter name in a sample. */
 export const MAX_PEER_NAME_LENGTH = 256
-/** More than a proxy can count between two reports, and small enough that sums stay exact. */
+/**
+ * Maximum value of a counter in a sample. No proxy reaches it between two reports, and it is small enough that sums
+ * stay exact.
+ */
 const MAX_COUNT = 2 ** 40
 
 const isCount = (value: number): boolean => value >= 0 && value <= MAX_COUNT
@@ -19,8 +22,9 @@ const isName = (name: string): boolean =>
   name.length <= MAX_PEER_NAME_LENGTH && !/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(name)
 
 /**
- * Whether an edge may have this service and datacenter at one end. Control characters could drive a terminal, and the
- * UI would offer a wildcard intention for a denied call from or to `*`.
+ * Returns whether a service and datacenter name are valid as the source or destination of reported traffic. Control
+ * characters are rejected because they could inject terminal escape sequences. Wildcards are rejected because the UI
+ * offers to create an intention for a denied call, and a service named `*` would make that a wildcard intention.
  */
 export const isValidEnd = (service: string, datacenter: string): boolean =>
   service !== '' && datacenter !== '' && isName(service) && isName(datacenter) && !isWildcardName(service)
@@ -39,10 +43,11 @@ export const hasValidNumbers = (sample: TrafficSample): boolean =>
   (sample.Latency ?? []).every(({ Ms, Count }) => isCount(Ms) && isCount(Count))
 
 /**
- * Fills a tally from a valid sample.
+ * Overwrites `tally` with the counters and latencies of a validated sample.
  *
- * @param offset - from 0 to 1, and evenly spread over the samples. Latency counts may be fractions, which are rounded
- * at this offset, so that a point of 0.05 requests counts once in twenty samples instead of never.
+ * @param offset - a dithering value from 0 to 1, which must be evenly distributed across samples. It is added to
+ *   fractional latency counts before they are rounded down, so that a count of 0.05 is recorded once in twenty samples
+ *   instead of never.
  */
 export function fillTally(tally: Tally, sample: TrafficSample, offset: number): void {
   const { counts } = tally

@@ -1,6 +1,6 @@
 /**
  * A latency sketch: a histogram whose buckets grow by 8 %, so that a percentile is within 4 % of the true value from
- * 10 µs to 55 minutes. Sketches merge without loss, in any order, which percentiles themselves do not.
+ * 10 µs to 55 minutes. Unlike percentiles, sketches can be merged in any order without losing accuracy.
  */
 import { type Packer, Unpacker } from './packing.ts'
 
@@ -16,15 +16,18 @@ const bucketOf = (ms: number): number =>
   ms > LOWEST_MS ? Math.min(BUCKETS - 1, Math.round(Math.log(ms / LOWEST_MS) * BUCKETS_PER_LOG)) : 0
 const msOf = (bucket: number): number => LOWEST_MS * GROWTH ** bucket
 
-/** Counts latencies in 2 kB. Keep one and `clear` it; store the packed form, which has a byte or two per used bucket. */
+/**
+ * A latency histogram. Each instance takes 2 kB, so reuse one instance with `clear()`, and store only the output of
+ * `pack()`, which takes one or two bytes per non-empty bucket.
+ */
 export class LatencySketch {
   readonly #counts = new Float64Array(BUCKETS)
   #first = BUCKETS
   #last = -1
-  /** The number of latencies. */
+  /** The number of recorded values. */
   count = 0
 
-  /** @param count - a whole number */
+  /** Records a latency `count` times. `count` must be an integer. */
   add(ms: number, count = 1): void {
     this.#addTo(bucketOf(ms), count)
   }
@@ -66,7 +69,10 @@ export class LatencySketch {
     return Number(msOf(bucket).toPrecision(4))
   }
 
-  /** Writes each used bucket as twice its count, plus one if the number of empty buckets before it follows. */
+  /**
+   * Encodes the non-empty buckets as varints. Each varint is the bucket's count shifted left by one bit. If the low bit
+   * is set, a second varint gives the number of empty buckets skipped before this bucket.
+   */
   pack(packer: Packer): void {
     for (let bucket = this.#first, next = 0; bucket <= this.#last; bucket++) {
       const count = Math.min(this.#counts[bucket] ?? 0, 2 ** 51)
@@ -77,7 +83,10 @@ export class LatencySketch {
     }
   }
 
-  /** Adds the packed sketch that ends at the offset `end`. Buckets beyond the last one are ignored. */
+  /**
+   * Decodes a packed sketch up to the byte offset `end`, and merges it into this sketch. Out-of-range buckets are
+   * ignored.
+   */
   unpack(unpacker: Unpacker, end: number): void {
     for (let bucket = 0; unpacker.at < end; bucket++) {
       const value = unpacker.uint()
@@ -88,7 +97,7 @@ export class LatencySketch {
     unpacker.at = end
   }
 
-  /** Adds a packed sketch. */
+  /** Merges a packed sketch into this sketch. */
   merge(packed: Uint8Array | null): void {
     if (packed !== null) this.unpack(new Unpacker(packed), packed.length)
   }

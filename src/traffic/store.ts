@@ -1,7 +1,8 @@
 /**
- * What a server's own proxies have reported in the last hour, in memory.
+ * An in-memory store for the last hour of traffic reported by the proxies that are connected to this server. Traffic is
+ * stored per edge, which is a pair of source and destination services.
  *
- * The store has no timers: every call first catches up with the time.
+ * The store has no timers. Instead, every report and query first removes expired data.
  */
 import type { EdgeTally, TrafficSample } from '#codec'
 import { History } from './history.ts'
@@ -12,34 +13,47 @@ import { AT, COUNTS, type Counts, type EdgeEnds, Tally } from './tally.ts'
 import { type Series, type SeriesLimits, type ServiceReader, TrafficTotals, trafficPrometheusText } from './totals.ts'
 import { REPORT_INTERVAL_MS } from './windows.ts'
 
-/** An authenticated proxy. Neither name may come from its report. */
+/**
+ * The identity of a proxy that reports traffic. Both fields must come from authentication, never from the untrusted
+ * report.
+ */
 export interface TrafficReporter {
-  /** The qualified name of the service that the proxy speaks for: a sidecar's destination service, or the gateway. */
+  /** The qualified name of the service that the proxy reports for: a sidecar's destination service, or the gateway. */
   readonly service: string
   /** Identifies the proxy's instance in the datacenter: `proxyKey(node, proxy service ID)`. */
   readonly proxy: string
 }
 
-/** Returns the `proxy` of a `TrafficReporter`. Node names ignore case. */
+/** Builds the key that identifies a proxy instance (`TrafficReporter.proxy`). The node name is case-insensitive. */
 export const proxyKey = (node: string, serviceId: string): string => `${node.toLowerCase()}/${serviceId}`
 
-/** Where collectors deliver samples. Invalid samples and those beyond a limit are dropped and counted, never thrown. */
+/**
+ * Receives the traffic samples collected from proxies. A sample that is invalid or exceeds a limit is dropped and
+ * counted, without an exception.
+ */
 export interface TrafficSink {
   /**
-   * Records a proxy's periodic report, which may be empty. The proxy counts as reporting for the next three intervals,
-   * and the report replaces its `OpenConnections` to all peers. An empty `PeerDatacenter` means this datacenter.
+   * Records a proxy's periodic report, which may be empty. The proxy is considered active for the next three report
+   * intervals. The report replaces all `OpenConnections` values that the proxy reported earlier. An empty
+   * `PeerDatacenter` means this datacenter.
    */
   report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void
-  /** Records denials that arrive outside the periodic reports, at any rate. `OpenConnections` is ignored. */
+  /**
+   * Records denied calls that are reported separately from the periodic reports. May be called at any frequency.
+   * `OpenConnections` is ignored.
+   */
   reportDenials(service: string, samples: readonly TrafficSample[]): void
 }
 
 /** The limits of a `TrafficStore`. */
 export interface TrafficLimits extends SeriesLimits {
   readonly edges: QuotaLimits
-  /** Anyone who reaches a port can cause the edges of denied callers, so those never compete with the others. */
+  /**
+   * The quota for edges that record denied callers. It is separate from `edges`, so that a client that can merely reach
+   * a proxy's port cannot crowd out legitimate traffic.
+   */
   readonly deniedEdges: QuotaLimits
-  /** The size of the packed history. */
+  /** The quota for the size of the stored history, in bytes. */
   readonly bytes: QuotaLimits
   readonly proxies: QuotaLimits
 }
@@ -63,21 +77,24 @@ export interface TrafficStoreOptions {
   readonly wallMs: () => number
   /** Called for each dropped sample, for a metric. */
   readonly onDropped?: (reason: 'invalid' | 'limit') => void
-  /** Called when a service reports of which the store has nothing, so that the owner can start to call `expire`. */
+  /**
+   * Called when the store starts tracking a service, so that the store's owner can start calling `expire()`
+   * periodically.
+   */
   readonly onNewService?: () => void
   readonly limits?: TrafficLimits
 }
 
-/** How long a proxy counts as reporting after its last report. */
+/** How long a proxy is considered active after its last report. */
 const PROXY_TIMEOUT_MS = 3 * REPORT_INTERVAL_MS
-/** What the store needs to remember one proxy's open connections to one peer. */
+/** The bytes charged to the quota for storing one proxy's open connection count for one upstream. */
 const OPEN_ENTRY_BYTES = 16
 const GOLDEN_RATIO = 0.6180339887498949
 
 type Resource = 'edges' | 'bytes' | 'proxies'
 type EdgeResource = 'edges' | 'deniedEdges'
 
-/** Returns the quota that pays for the edge with this key. */
+/** Returns the quota that an edge is charged to. Keys that start with `<` belong to denied inbound calls. */
 const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'deniedEdges' : 'edges')
 
 interface Service {
@@ -86,7 +103,10 @@ interface Service {
   readonly accounts: Readonly<Record<keyof TrafficLimits, Account>>
 }
 
-/** One service's view of an edge. If both ends report, the edge exists twice, and each end pays for its own. */
+/**
+ * The traffic from a source to a destination service, as reported by one of the two. If both services report, there are
+ * two records, each charged to the quota of the service that reported it.
+ */
 interface Edge extends EdgeEnds {
   readonly id: number
   readonly key: string
@@ -101,25 +121,34 @@ interface Edge extends EdgeEnds {
 interface Proxy {
   readonly service: Service
   reportedMs: number
-  /** Each report overwrites these arrays, because new ones would live long enough to reach V8's old generation. */
+  /**
+   * The edges on which the proxy has open connections, and the count for each. The arrays are reused for every report,
+   * because newly allocated arrays would live long enough to reach V8's old generation.
+   */
   readonly openEdges: Edge[]
   readonly openCounts: number[]
   /** How many entries the latest report has written. */
   openLength: number
 }
 
-/** A substring keeps its whole parent string alive, which may be a large report. */
+/**
+ * Copies a string before it is stored. In V8 a substring keeps its parent string in memory, and the parent may be a
+ * large report.
+ */
 const detached = (text: string): string => Buffer.from(text).toString()
 
-/** Keeps the traffic that this server's proxies report. */
+/** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly #options: TrafficStoreOptions
   readonly #quotas: Readonly<Record<Resource | EdgeResource, Quota>>
   readonly #totals: TrafficTotals
   readonly #services = new Map<string, Service>()
-  /** In the order of their IDs. */
+  /** All edges, in ascending order of ID. */
   readonly #edges = new Set<Edge>()
-  /** By proxy key and service: a shared sidecar reports for several services. */
+  /**
+   * The active proxies, keyed by both proxy key and service name, because a shared sidecar reports for several
+   * services.
+   */
   readonly #proxies = new Map<string, Proxy>()
   readonly #tally = new Tally()
   readonly #history = new History<Edge>({
@@ -172,11 +201,13 @@ export class TrafficStore implements TrafficSink {
   }
 
   /**
-   * Returns this server's part of a query. `mergeTallies` combines it with the parts of other servers, and also the two
-   * tallies of an edge of which both ends report here.
+   * Returns this server's partial result for a traffic query. Pass the results of all servers to `mergeTallies`. Even
+   * one server's result needs merging, because an edge appears twice if both its source and its destination report to
+   * this server.
    *
-   * @param bounds - from `windowBounds` or `seriesBounds`
-   * @param limit - the most tallies to return; `isTruncated` tells if there are more, or if the store dropped samples
+   * @param bounds - the boundaries of the time intervals, from `windowBounds` or `seriesBounds`
+   * @param limit - the maximum number of records to return; `isTruncated` is set if there are more, or if the store
+   *   dropped samples
    */
   read(
     bounds: readonly number[],
@@ -214,13 +245,16 @@ export class TrafficStore implements TrafficSink {
     return trafficPrometheusText(this.#totals.all(), reader)
   }
 
-  /** What the store holds, for metrics. If all are 0, it needs no further calls of `expire`. */
+  /** The store's current size, for metrics. While all values are 0, there is no need to call `expire()`. */
   get usage(): Record<Resource, number> {
     const { bytes, proxies } = this.#quotas
     return { edges: this.#edges.size, bytes: bytes.used, proxies: proxies.used }
   }
 
-  /** Frees what is too old, and returns the time. Call it now and then, in case that nothing reports or reads. */
+  /**
+   * Removes expired data and returns the current time. Call this method periodically, so that memory is freed even when
+   * there are no reports or queries.
+   */
   expire(): number {
     const nowMs = this.#options.wallMs()
     if (!this.#history.advance(nowMs)) return nowMs
@@ -282,7 +316,8 @@ export class TrafficStore implements TrafficSink {
     const resource = resourceOf(key)
     const hasRoom = edge !== undefined || this.#quotas[resource].allows(service.accounts[resource], 1)
     if (!hasRoom || !bytes.allows(service.accounts.bytes, 1)) {
-      // No allowed call is missing without a denial, and a stranger must not be able to mark every query.
+      // Dropping an inbound sample does not mark query results as truncated. Such a sample contains only denials, so no
+      // allowed traffic is lost, and an unauthorized client must not be able to make every result look incomplete.
       if (sample.IsInbound) this.#options.onDropped?.('limit')
       else this.#overLimit()
       return
@@ -339,7 +374,7 @@ export class TrafficStore implements TrafficSink {
     return edge
   }
 
-  /** Takes a proxy's connections out of its edges' sums, and returns those edges. */
+  /** Subtracts a proxy's open connections from the totals of its edges, and returns those edges. */
   #closeConnections(proxy: Proxy): Set<Edge> {
     const { openEdges, openCounts } = proxy
     for (const [at, edge] of openEdges.entries()) edge.open = Math.max(0, edge.open - (openCounts[at] ?? 0))
@@ -348,7 +383,10 @@ export class TrafficStore implements TrafficSink {
     return new Set(openEdges)
   }
 
-  /** Records the open connections of edges whose sum has changed without a sample. */
+  /**
+   * Writes these edges' open connection counts to the history. Needed when a count changes without a new sample, for
+   * example when a proxy times out.
+   */
   #recordOpen(edges: Iterable<Edge>): void {
     for (const edge of edges) {
       if (!this.#edges.has(edge)) continue
@@ -370,7 +408,10 @@ export class TrafficStore implements TrafficSink {
     this.#forgetIfUnused(service)
   }
 
-  /** Marks every query, whatever its filter: the dropped sample may have been a call to any service. */
+  /**
+   * Records that a sample was dropped at a limit. Queries that cover this time are marked as truncated regardless of
+   * their filter, because the sample could have described a call to any service.
+   */
   #overLimit(): void {
     this.#truncatedMs = this.#options.wallMs()
     this.#options.onDropped?.('limit')

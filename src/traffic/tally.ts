@@ -1,14 +1,14 @@
 /**
- * The sums of one edge over a period, and their packed form.
+ * The traffic counters of one edge (a source and destination service) over a period, and their binary encoding.
  */
 import type { EdgeTally } from '#codec'
 import type { Packer, Unpacker } from './packing.ts'
 import { LatencySketch } from './sketch.ts'
 
-/** The two ends of an edge. */
+/** The source and destination services that identify an edge in the traffic graph. */
 export type EdgeEnds = Pick<EdgeTally, 'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'>
 
-/** The counts that only the caller's proxy knows. */
+/** The counter fields that the calling service's proxy reports. */
 export const CALLER_COUNTS = [
   'OpenConnections',
   'Requests',
@@ -19,18 +19,18 @@ export const CALLER_COUNTS = [
   'BytesReceived',
   'DeniedAtCaller',
 ] as const
-/** The counts that only the callee's proxy knows. */
+/** The counter fields that the destination service's proxy reports. */
 export const CALLEE_COUNTS = ['DeniedAtCallee', 'DeniedRequests'] as const
-/** All counts of an `EdgeTally`, in the order in which they are packed. */
+/** The names of all counter fields of an `EdgeTally`, in the order in which they are packed. */
 export const COUNTS = [...CALLER_COUNTS, ...CALLEE_COUNTS] as const
 
-/** The counts of an `EdgeTally`. */
+/** The numeric counter fields of an `EdgeTally`, as a mutable record. */
 export type Counts = { -readonly [Name in (typeof COUNTS)[number]]: EdgeTally[Name] }
 
 /** The position of each count in `Tally.counts`. */
 export const AT = Object.fromEntries(COUNTS.map((name, at) => [name, at])) as Readonly<Counts>
 
-/** A reusable accumulator. */
+/** A reusable accumulator for traffic counters and a latency histogram. */
 export class Tally {
   readonly counts = new Float64Array(COUNTS.length)
   readonly latency = new LatencySketch()
@@ -44,7 +44,7 @@ export class Tally {
     return this.latency.count === 0 && this.counts.every((count) => count === 0)
   }
 
-  /** Writes a bit mask of the counts that are not zero, those counts, and the sketch. */
+  /** Encodes the tally in three parts: a bit mask of the non-zero counters, their values, and the latency histogram. */
   pack(packer: Packer): void {
     const { counts } = this
     let mask = 0
@@ -54,7 +54,10 @@ export class Tally {
     this.latency.pack(packer)
   }
 
-  /** Adds the packed tally of a later period, which ends at the offset `end`. Its `OpenConnections` replaces this one's. */
+  /**
+   * Decodes a packed tally up to the byte offset `end`, and adds it to this tally. `OpenConnections` is a gauge, so it
+   * is replaced instead of added; tallies must therefore be unpacked in time order.
+   */
   unpack(unpacker: Unpacker, end: number): void {
     const { counts } = this
     counts[AT.OpenConnections] = 0

@@ -1,15 +1,16 @@
 /**
- * Counters for Prometheus: the traffic of each edge since this server first saw it, with a bounded number of series.
+ * Cumulative Prometheus counters for the traffic of each edge (a source and destination service). The number of series
+ * is limited, and excess edges share aggregate series.
  *
- * An edge keeps the series that it was first given, so no counter ever decreases. A series ends when its edges have
- * left the store, after an hour without traffic.
+ * An edge never moves to a different series, so counters never decrease. A series is removed when all its edges have
+ * expired from the store, after an hour without traffic.
  */
 import { splitQualifiedName } from '#base'
 import type { TrafficSample } from '#codec'
 import { type Account, Quota, type QuotaLimits } from './quota.ts'
 import { AT, COUNTS, type EdgeEnds, type Tally } from './tally.ts'
 
-/** Stands for the names of edges that are beyond the limit. */
+/** The label value that replaces service and datacenter names once the series limit is reached. */
 export const OTHER = '(other)'
 
 /** The upper bounds of the latency histogram, in milliseconds. */
@@ -24,10 +25,13 @@ export class Series {
   readonly buckets = new Float64Array(BOUNDS_MS.length)
   /** The edges that add to this series, with their open connections. */
   readonly edges = new Set<{ readonly open: number }>()
-  /** Gives the series back to the quota that it came from. */
+  /** Releases the quota that was charged for this series. */
   readonly refund: () => void
   sumMs = 0
-  /** False while only the callee has reported. */
+  /**
+   * Whether the calling service's proxy has reported. False if the series has only denials that the destination
+   * reported.
+   */
   hasCaller = false
 
   constructor(ends: EdgeEnds, labels: string, refund: () => void) {
@@ -61,15 +65,20 @@ const labelsOf = (ends: EdgeEnds): string =>
 
 /** The limits of `TrafficTotals`. */
 export interface SeriesLimits {
-  /** Edges with a series of their own. */
+  /** The quota for series that are labeled with both a source and a destination service. */
   readonly edgeSeries: QuotaLimits
-  /** The same for edges that the callee reports first. Anyone who reaches its port can cause those. */
+  /**
+   * The quota for series that are created when a destination reports a denied call. It is separate from `edgeSeries`,
+   * because any client that can reach a proxy's port can cause denials.
+   */
   readonly deniedSeries: QuotaLimits
-  /** Destinations with a series for the sum of their further callers. */
+  /**
+   * The quota for overflow series. Each aggregates the callers of one destination that did not get their own series.
+   */
   readonly destinationSeries: QuotaLimits
 }
 
-/** Assigns edges to series. */
+/** Assigns each edge (a source and destination service) to a Prometheus series, within the cardinality limits. */
 export class TrafficTotals {
   readonly #quotas: Readonly<Record<keyof SeriesLimits, Quota>>
   readonly #series = new Map<string, Series>()
@@ -87,11 +96,11 @@ export class TrafficTotals {
   }
 
   /**
-   * Returns the series for a new edge. Beyond the limit, the source is given up first, because alerts need the sum of
-   * each destination.
+   * Returns the series for a new edge. At the series limit, the source labels become "(other)". The destination labels
+   * are replaced only as a last resort, because alerts need per-destination totals.
    *
-   * @param accounts - those of the reporting service
-   * @param own - the quota for a series of the edge's own
+   * @param accounts - the reporting service's quota accounts
+   * @param own - the quota to charge if the edge gets a dedicated series
    */
   acquire(
     ends: EdgeEnds,
@@ -129,10 +138,10 @@ export class TrafficTotals {
   }
 }
 
-/** One line of a metric: what follows the name, further labels, and the value. */
+/** One line of a metric: the metric name's suffix (such as `_bucket`), extra labels, and the value. */
 type Line = readonly [suffix: string, labels: string, value: number]
 
-/** A Prometheus metric of traffic. */
+/** The definition of one Prometheus traffic metric. */
 export interface TrafficMetric {
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
@@ -199,15 +208,16 @@ export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
   counter('hanse_traffic_received_bytes_total', AT.BytesReceived, hasCaller, 'Bytes from the callee to the caller.'),
 ]
 
-/** The services that a token may read. */
+/** Checks whether an ACL token has `service:read` on a service. */
 export interface ServiceReader {
   serviceRead(name: string): boolean
   serviceReadAll(): boolean
 }
 
 /**
- * Formats the series of which the token may read both ends, in the Prometheus text format. Other callers are left out,
- * not summed: such a sum would decrease whenever one of them expires, which Prometheus takes for a restart.
+ * Formats the traffic metrics as Prometheus text. A series is included only if the token may read both its source and
+ * its destination. Hidden series are not aggregated, because the aggregate would decrease whenever one of them expired,
+ * and Prometheus would see a counter reset.
  */
 export function trafficPrometheusText(all: Iterable<Series>, reader: ServiceReader): string {
   const reads = (name: string) => (name === OTHER ? reader.serviceReadAll() : reader.serviceRead(name))

@@ -1,8 +1,9 @@
 /**
- * The resolution of stored traffic by age, and the periods that a query can therefore read exactly.
+ * Defines how traffic data is downsampled as it ages, and aligns query windows to the stored time slots.
  *
- * A report counts in the second in which it arrives. A period of a multiple of five seconds thus has the same number of
- * reports from every proxy, and the newest report is readable within a second.
+ * A report is attributed to the second in which it arrives, so it can be queried within a second. Proxies report every
+ * five seconds, so a window whose length is a multiple of five seconds contains the same number of reports from every
+ * proxy.
  */
 
 const SECOND_MS = 1000
@@ -15,7 +16,10 @@ export const MAX_WINDOW_MS = 60 * MINUTE_MS
 
 const COARSEST = { slotMs: 3 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
 
-/** Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the one before. */
+/**
+ * The retention tiers. Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the
+ * one before.
+ */
 export const TIERS = [
   { slotMs: SECOND_MS, ageMs: MINUTE_MS + 2 * SECOND_MS },
   { slotMs: 20 * SECOND_MS, ageMs: 5 * MINUTE_MS + 2 * SECOND_MS },
@@ -23,10 +27,10 @@ export const TIERS = [
   COARSEST,
 ] as const
 
-/** How much longer a server keeps each resolution, because queries take time to arrive and clocks differ. */
+/** Extra retention beyond each tier's `ageMs`, to allow for query latency and clock skew between servers. */
 export const TIER_MARGIN_MS = 8 * SECOND_MS
 
-/** The most steps that `seriesBounds` returns. */
+/** Maximum number of time intervals that `seriesBounds` returns. */
 export const MAX_STEPS = 32
 
 /** Rounds a time down to the start of its slot. */
@@ -36,15 +40,18 @@ const slotMsAt = (ms: number, nowMs: number): number =>
   (TIERS.find(({ ageMs }) => nowMs - ms <= ageMs) ?? COARSEST).slotMs
 
 /**
- * Returns the start and the end of the period that answers a query: the requested one, moved to the boundaries of
- * stored slots. It is never empty. The asked server computes it once, and every server reads that same period.
+ * Aligns a query's time window to the boundaries of the stored slots, and returns its start and end. The window is
+ * never empty. The server that receives the query computes the window once, so that all servers read the same period.
  */
 export function windowBounds(nowMs: number, windowMs: number, endMs = nowMs): [startMs: number, endMs: number] {
   const { start, end } = storedPeriod(nowMs, windowMs, endMs)
   return [start, end]
 }
 
-/** `slotMs` is that of the requested start. The rounded start is older, and so may be in the next tier's range. */
+/**
+ * Aligns a time window to slot boundaries. The returned `slotMs` is the slot length at the start time before rounding,
+ * because rounding down can move the start into a coarser tier.
+ */
 function storedPeriod(nowMs: number, windowMs: number, endMs: number) {
   const latest = Math.min(endMs, nowMs)
   const end = slotStart(latest, slotMsAt(latest, nowMs))

@@ -13,7 +13,7 @@ export const sample = (Peer: string, fields: Partial<TrafficSample> = { Requests
   TrafficSample.of({ Peer, ...fields })
 
 export class StoreFixture {
-  /** Not on the boundary of any slot. */
+  /** A start time that is not aligned to any slot boundary. */
   nowMs = 1_800_000_037_250
   readonly dropped: string[] = []
   readonly store: TrafficStore
