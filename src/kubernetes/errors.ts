@@ -220,7 +220,7 @@ export const kubernetesError = errorTable({
   SERVICE_NAME_CLASH: {
     status: 409,
     message: ({ name, namespaces }: { name: string; namespaces: string }) =>
-      `The service name "${name}" is also used in namespace ${namespaces}. The ClusterIP leads only to this namespace, but the certificate, intentions, config entries and .consul names are shared`,
+      `The service name "${name}" is also used in namespace ${namespaces}. The ClusterIP routes only to pods in this namespace, but the certificate, intentions, config entries and .consul names are shared`,
     hint: () => 'rename one of the services, or migrate to global.enableConsulNamespaces',
   },
   ACL_NAME_TAKEN: {
@@ -239,7 +239,7 @@ export const kubernetesError = errorTable({
     message: ({ names }: { names: readonly string[] }) =>
       `A rotation has replaced a key or token in Secret "${names.join('", "')}", which the controller does not manage`,
     hint: () =>
-      'update the Secret at its source, as docs/trust/kubernetes.md describes, or let the controller adopt it by adding the label managed-by=consul-k8s',
+      'update the Secret in the tool that manages it (see docs/trust/kubernetes.md), or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
   REPLICATION_TOKEN_REVOKED: {
     status: 409,

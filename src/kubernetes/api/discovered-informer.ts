@@ -1,5 +1,5 @@
 /**
- * An informer for a CRD that another party installs. It finds an API version that the API server serves, and follows
+ * An informer for a CRD that another party installs. It finds an API version that the API server serves, and adapts
  * when the CRD is installed, upgraded or deleted.
  */
 import { sleep, untilAborted } from '#base'
@@ -7,11 +7,11 @@ import { Informer, type InformerDependencies, type InformerOptions } from './inf
 import type { KubeObject, Resource } from './kube-api.ts'
 import { awaitWithoutStuckTimer } from './progress.ts'
 
-/** The controller may not watch CRDs, so it polls for a missing one. */
+/** Poll interval while a CRD is missing. The controller has no RBAC permission to watch CRDs. */
 const POLL_MS = 5_000
 
 export interface DiscoveredInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
-  /** The API versions that the caller can read, the preferred one first. By default, that of the resource. */
+  /** The API versions that the caller can read, the preferred one first. Defaults to `resource.version`. */
   readonly versions?: readonly string[]
   readonly pollMs?: number
 }
@@ -21,7 +21,10 @@ export class DiscoveredInformer<T extends KubeObject> {
   readonly #dependencies: InformerDependencies
   readonly #known = Promise.withResolvers<void>()
   readonly #ready: Promise<void>
-  /** Replaced only by an informer that has its list, so that the objects do not vanish while the version changes. */
+  /**
+   * The active informer. When the API version changes, the new informer takes over only after its initial list has
+   * loaded, so that the objects do not briefly disappear.
+   */
   #served: { readonly resource: Resource; readonly informer: Informer<T> } | undefined
   #isMissing = false
 
@@ -84,7 +87,7 @@ export class DiscoveredInformer<T extends KubeObject> {
       this.#known.resolve()
       this.#options.onChange()
     }
-    // Each attempt has a signal of its own, so that it leaves no listener on the long-lived one.
+    // Use a separate abort signal per attempt, so that listeners do not accumulate on the long-lived `signal`.
     const attempt = new AbortController()
     const options = { ...this.#options, resource, onChange, onNotServed: ended.resolve }
     const served = { resource, informer: new Informer<T>(options, { ...this.#dependencies, signal: attempt.signal }) }

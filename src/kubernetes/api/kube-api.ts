@@ -259,7 +259,7 @@ export class KubeApi {
   }
 
   /**
-   * @returns whether the object existed
+   * Deletes an object. @returns whether the object existed
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async remove(resource: Resource, name: string, namespace?: string): Promise<boolean> {

@@ -20,7 +20,7 @@ export interface SecretNames {
   readonly gossipKey: SecretKey
   readonly bootstrapToken: SecretKey
   readonly replicationToken: SecretKey
-  /** The token that administers an invited datacenter. */
+  /** The management token of a datacenter that joined the federation with an invitation. */
   readonly localManagementToken: SecretKey
   readonly invitation: SecretKey
   readonly federation: string
@@ -46,7 +46,7 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
   }
 }
 
-/** The Secret key that holds the token with which a datacenter is administered. */
+/** Returns the Secret name and key of the ACL token that is used to manage this datacenter. */
 export function managementTokenKey(settings: ControllerSettings): SecretKey {
   const { bootstrapToken, replicationToken, localManagementToken } = secretNames(settings)
   if (isInvited(settings)) return localManagementToken

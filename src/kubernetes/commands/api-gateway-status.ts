@@ -16,7 +16,7 @@ interface Conditioned {
   readonly conditions?: readonly Condition[]
 }
 
-/** The fields of all kinds that the checks read. */
+/** A Gateway API object of any kind, with only the fields that the checks read. */
 interface ApiObject extends KubeObject {
   readonly spec?: {
     readonly controllerName?: string
@@ -31,12 +31,12 @@ interface ApiObject extends KubeObject {
   }
 }
 
-/** A gateway serves nothing without these kinds. The others came with later versions of the Gateway API. */
+/** A gateway serves nothing without these kinds. The other kinds were added in later versions of the Gateway API. */
 const REQUIRED_KINDS = ['Gateway', 'HTTPRoute']
-/** The kinds whose status has a list of entries by controller. */
+/** The kinds whose status has a `parents` or `ancestors` list, to which each controller adds its entries. */
 const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy']
 const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS, 'ReferenceGrant']
-/** Conditions that report something when they are true. */
+/** Condition types with negative polarity: status `True` indicates a problem. */
 const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
 const WARNING_TYPES = [FIELDS_SUPPORTED, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
 const IRREGULAR_PLURALS: Readonly<Record<string, string>> = {
@@ -125,7 +125,7 @@ function attachmentFindings(kind: string, object: ApiObject): readonly Finding[]
   )
 }
 
-/** Several conditions and parents can report the same cause. It is listed once. */
+/** Converts failed conditions to findings. A cause that several conditions or parents report is listed once. */
 function findingsOf(what: string, conditions: readonly Condition[] = []): readonly Finding[] {
   const failed = conditions.filter(({ type, status }) => (status === 'True') === NEGATIVE_TYPES.includes(type))
   const findings = failed.map(({ type, message, reason, lastTransitionTime = '' }): Finding => {

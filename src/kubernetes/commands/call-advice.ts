@@ -1,5 +1,5 @@
 /**
- * Replaces the servers' advice for a call, which is meant for machines, with advice for Kubernetes.
+ * Adapts the hints in a call diagnosis to Kubernetes. The servers write their hints for services that run on VMs.
  */
 import { foldCase, splitQualifiedName } from '#base'
 import type { CallDiagnosis } from '#client'
@@ -38,7 +38,7 @@ interface ServiceIntentions extends KubeObject {
 
 const RESOURCE = `serviceintentions.${GROUP}`
 
-/** @throws TOOL_FAILED, TOOL_MISSING */
+/** Replaces a hop's hint and suggested command with their Kubernetes equivalents. @throws TOOL_FAILED, TOOL_MISSING */
 export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext): Promise<CallHop> {
   if (hop.State === 'works') return hop
   const { tools, settings, datacenter } = context
@@ -70,12 +70,12 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
   return hop
 }
 
-/** How a custom resource or an annotation names one end of the call. */
+/** Returns the name and namespace that a custom resource or annotation uses for the call's source or destination. */
 function resourceName({ service, namespace }: CallEnd, settings: ControllerSettings) {
   const { mode } = namingOf(settings)
   if (mode === 'flat') return { name: service, namespace }
   const split = splitQualifiedName(service)
-  // During a migration, a flat name stands for the service of the pod's namespace.
+  // During a migration to namespace-qualified names, an unqualified name refers to the service in the pod's namespace.
   return mode !== 'qualified' && split.name === service ? { name: service, namespace } : split
 }
 
@@ -85,11 +85,14 @@ function upstreamHint({ destination, datacenter, settings }: AdviceContext): str
   return `add "${upstream.join(':')}", with a free port, to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams`
 }
 
-/** A service has one ServiceIntentions resource, so an existing resource is changed and not replaced. */
+/**
+ * Suggests a command that allows the call. A service can have only one ServiceIntentions resource, so if that resource
+ * exists, the command edits it.
+ */
 async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Partial<CallHop>> {
   const { settings, tools } = context
   const isQualified = settings.injection.qualifiedNames
-  // A resolver may have redirected the call, and the intention must name the service that answers.
+  // A resolver may have redirected the call, and the intention must be for the redirect target.
   const service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? context.destination.service
   const to = resourceName({ ...context.destination, service }, settings)
   const from = resourceName(context.source, settings)

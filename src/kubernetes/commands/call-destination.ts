@@ -1,5 +1,6 @@
 /**
- * Resolves the name that a pod dials to the mesh services that can answer, with the controller's model. No I/O.
+ * Resolves the name that a pod dials to the mesh services that can receive the call, using the controller's
+ * `ClusterModel`. No I/O.
  */
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -11,7 +12,7 @@ import { tcpPortsOf } from '../registration/service-ports.ts'
 import { keyOf, type SelectingService } from '../registration/trimmed-objects.ts'
 import type { CallHop } from './call-advice.ts'
 
-/** One reading of a dialed name. */
+/** One possible interpretation of a host name that a pod dials. */
 export interface DialedName {
   readonly namespace: string
   readonly name: string
@@ -24,7 +25,10 @@ export interface DialedAddress {
   readonly text: string
   /** A number or a name; empty for the Service's main port. */
   readonly port: string
-  /** In the order of a pod's DNS search path: `a.b` is the pod `a` of the Service `b`, or else `a` in namespace `b`. */
+  /**
+   * Possible interpretations of the address, in the order of a pod's DNS search path: `a.b` is the pod `a` of the
+   * Service `b`, or else `a` in namespace `b`.
+   */
   readonly readings: readonly DialedName[]
 }
 
@@ -45,9 +49,11 @@ export function parseDialedAddress(address: string, ownNamespace: string): Diale
 export interface Destination {
   /** The Kubernetes namespace in which the service's resources belong. */
   readonly namespace: string
-  /** The call works if it works to any of these mesh services. Empty if `hops` end the diagnosis. */
+  /**
+   * Candidate mesh services: the call works if it can reach any of them. Empty if `hops` is already the full diagnosis.
+   */
   readonly services: readonly string[]
-  /** What the Kubernetes Service contributes to the diagnosis. */
+  /** The diagnosis steps that concern the Kubernetes Service. */
   readonly hops: readonly CallHop[]
   /** The dialed port, if it is not the main port and carries plain TCP. */
   readonly tcpPort?: number
@@ -58,24 +64,24 @@ export interface Destination {
 export interface DestinationContext {
   readonly settings: ControllerSettings
   readonly model: ClusterModel
-  /** The plans of the pods in the namespaces of the readings. */
+  /** Registration plans of the pods in every namespace that the dialed address might refer to. */
   readonly plans: readonly PodPlan[]
 }
 
 const hop = (State: string, Text: string, Hint = ''): CallHop => ({ Name: 'service', State, Text, Hint, Command: '' })
 
-/** The mesh service for a name that no Kubernetes Service of this cluster has. */
+/** Derives the mesh service from the dialed name alone. Used when no Service in this cluster matches the name. */
 export function destinationByName({ text, readings }: DialedAddress, settings: ControllerSettings): Destination {
   const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
   const naming = namingOf(settings)
   const isFlat = naming.mode === 'flat' || naming.mode === 'prepare'
-  // A flat service's own name may contain dots, and a qualified name is taken as it is.
+  // Use the text verbatim if it is already namespace-qualified, or if naming is flat, where a name may contain dots.
   if (text.includes(NAMESPACE_SEPARATOR) || (naming.mode === 'flat' && !text.includes('/')))
     return { namespace: readings[0]?.namespace ?? namespace, services: [text], hops: [] }
   return { namespace, services: [isFlat ? name : meshServiceName(namespace, name, naming)], hops: [] }
 }
 
-/** Follows a dialed address through the cluster's Services. */
+/** Resolves a dialed address to mesh services, using the cluster's Kubernetes Services. */
 export function destinationOf(address: DialedAddress, context: DestinationContext): Destination {
   for (const reading of address.readings) {
     const service = context.model.services.get(`${reading.namespace}/${reading.name}`)
@@ -133,7 +139,7 @@ function throughService(
   const number = address.port === '' ? main : (named ?? Number(address.port))
   const port = ports.find(({ Port }) => Port === number)
   const target = isHeadless(service) ? number : routes.find((route) => route.port === number)?.target
-  // A caller that dials a pod's IP may do so as any of the pod's services that has the port.
+  // A call to a pod IP can be addressed to any of the pod's mesh services that exposes the port.
   const sharing = dialed
     .flatMap(({ instances }) => (isHeadless(service) ? instances : []))
     .filter(({ memberships }) =>

@@ -171,7 +171,7 @@ function stubDomainsOf(file: File, domain: string, address: string | undefined) 
   return { all, others, written, isOurs, isTaken }
 }
 
-/** @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE */
+/** Computes the ConfigMap edits that forward the domain. @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE */
 async function editsFor(forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const { domain, address } = forwarded
   const main = await fileOf('coredns', 'Corefile', tools)
@@ -218,7 +218,10 @@ async function cacheFiles(tools: Tools): Promise<readonly File[]> {
   return files.filter((file) => textOf(file) !== undefined)
 }
 
-/** @throws DNS_NODE_LOCAL if a cache would bypass the forwarding, and cannot be edited safely */
+/**
+ * Computes the edits to the NodeLocal DNSCache Corefiles.
+ * @throws DNS_NODE_LOCAL if a cache would bypass the forwarding, and cannot be edited safely
+ */
 async function cacheEdits(forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const files = await cacheFiles(tools)
   if (files.length === 0) return []
@@ -349,8 +352,8 @@ export async function configureClusterDns(
 }
 
 /**
- * Stops forwarding `clusterset.local` to a datacenter that no longer serves it. Servers whose recursor is the cluster's
- * DNS would send such queries in a circle.
+ * Stops forwarding `clusterset.local` to a datacenter that no longer serves it. If the forwarding stayed and the
+ * servers use cluster DNS as their recursor, queries would loop between the two.
  *
  * @returns the lines to print
  * @throws TOOL_FAILED, TOOL_MISSING
@@ -363,7 +366,7 @@ export async function stopClusterSetForwarding(address: string, tools: Tools): P
   return [`Cluster DNS no longer forwards "${domain}"`]
 }
 
-/** Returns the domains that the datacenter serves besides its own. */
+/** Returns the DNS domains that the datacenter serves in addition to its main domain. */
 export const furtherDomainsOf = ({ multiClusterServices }: ControllerSettings): readonly string[] =>
   multiClusterServices.enabled ? [CLUSTER_SET_DOMAIN] : []
 

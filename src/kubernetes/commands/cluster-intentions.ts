@@ -9,7 +9,7 @@ import { ALL_NAMESPACES, listObjects } from './mesh-pods.ts'
 import { installedRelease } from './releases.ts'
 
 /**
- * Returns all ServiceIntentions resources, and how the controller names their services.
+ * Returns all ServiceIntentions resources, and the controller's naming mode for mesh services.
  * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
 export async function clusterIntentions(release: string | undefined, tools: ClusterTools): Promise<ClusterIntentions> {

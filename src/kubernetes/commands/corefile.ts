@@ -28,7 +28,10 @@ export interface Corefile {
  */
 const TOKEN = /#[^\n]*|"(?:\\[\s\S]|[^"\\])*"|[^\s#]+|\n/g
 
-/** @returns undefined if braces are unbalanced or missing, in which case appending a block would break the file */
+/**
+ * Parses a Corefile's top-level blocks and imports.
+ * @returns undefined if braces are unbalanced or missing, in which case appending a block would break the file
+ */
 export function parseCorefile(text: string): Corefile | undefined {
   const blocks: ServerBlock[] = []
   const imports: string[] = []

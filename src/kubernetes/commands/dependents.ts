@@ -1,5 +1,6 @@
 /**
- * Finds what depends on a Helm release, for the warnings before it is uninstalled or its injector is turned off.
+ * Finds the pods and secondary datacenters that depend on a Helm release, so that the user can be warned before
+ * uninstalling the release or disabling sidecar injection.
  */
 import { messageOf } from '#base'
 import { FederationStatus } from '#client'
@@ -12,12 +13,12 @@ import { execInServer } from './server-exec.ts'
 
 const MAX_NAMED_PODS = 20
 
-/** What to do about injected pods that lose their control plane. */
+/** Hint for injected pods that lose their control plane. */
 export const RECREATE_PODS =
   'recreate all of them together with kubectl rollout restart, because a pod without a sidecar cannot call a pod that still has one'
 
 /**
- * Counts and names a release's injected pods; undefined if there are none.
+ * Returns the count and the names of a release's injected pods; undefined if there are none.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
@@ -62,10 +63,10 @@ async function secondaryWarnings(settings: ControllerSettings, tools: ClusterToo
   const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return unknown(answer.text)
   const { Datacenters, PrimaryDatacenter } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
-  // The servers know of a promotion, and the Helm values do not.
+  // Use the primary that the servers report: after a secondary has been promoted, the Helm values are out of date.
   if (![settings.datacenter, ''].includes(PrimaryDatacenter)) {
     const evict = `hanse federation evict ${settings.datacenter}`
-    const text = `${settings.datacenter} stays a member of the federation, and rotations wait for it. Unless you install it again with its data, run in the primary: ${evict}`
+    const text = `${settings.datacenter} stays a member of the federation, so CA and key rotations will wait for it. Unless you plan to reinstall it with its data, run this in the primary: ${evict}`
     return isInvited(settings) ? [text] : []
   }
   const others = Datacenters.map(({ Name }) => Name).filter((name) => name !== settings.datacenter)

@@ -1,5 +1,5 @@
 /**
- * The steps of `hanse k8s federate` that ask the primary about its members, and invite a secondary.
+ * The steps of `hanse k8s federate` that list the federation's member datacenters and invite a secondary.
  */
 import { secretData } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -33,7 +33,7 @@ export async function membersOf(release: InstalledRelease): Promise<Members> {
   return Members.fromJson(json, '', { unknownKeys: 'skip' })
 }
 
-/** Returns how a datacenter has joined; undefined if it is not a member. */
+/** Returns the method by which a datacenter joined the federation, e.g. `invitation`; undefined for a non-member. */
 export async function joinedBy(datacenter: string, primary: InstalledRelease): Promise<string | undefined> {
   const members = (await membersOf(primary)).Members
   return members.find(({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active')?.JoinedBy
@@ -44,15 +44,15 @@ const grantFlags = (datacenter: string, prefixes: readonly string[]) => [
   ...prefixes.map((prefix) => `-config-write=${prefix}`),
 ]
 
-/** Returns a new invitation. */
+/** Creates an invitation in the primary, which the datacenter can redeem to join the federation. */
 export const invite = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
   run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
 
-/** Replaces the grant of a datacenter that has already joined. */
+/** Replaces the service name prefixes for which an already joined datacenter may write config entries. */
 export const grant = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
   run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
 
-/** Stores an invitation in the secondary's cluster. It is passed on standard input. */
+/** Stores an invitation in a Secret in the secondary's cluster. The invitation is passed to kubectl on stdin. */
 export async function storeInvitation(
   invitation: string,
   { secretName: name, secretKey }: { readonly secretName: string; readonly secretKey: string },
@@ -68,7 +68,7 @@ export async function storeInvitation(
   await tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input })
 }
 
-/** Whether a cluster has volumes of a release's servers, which outlast an uninstallation. */
+/** Whether a cluster has PersistentVolumeClaims for the release's servers. The claims survive `helm uninstall`. */
 export async function hasServerData(release: string, tools: ClusterTools): Promise<boolean> {
   const selector = `app=consul,component=server,release=${release}`
   return (await tools.kubectl(['get', 'persistentvolumeclaims', '--selector', selector, '--output', 'name'])) !== ''

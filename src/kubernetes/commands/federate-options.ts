@@ -1,5 +1,5 @@
 /**
- * The options of `hanse k8s federate`, and the secondary's settings that follow from the primary's. No I/O.
+ * The options of `hanse k8s federate`, and the secondary's settings that are derived from the primary's. No I/O.
  */
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -25,9 +25,12 @@ export interface FederateOptions {
   readonly chart: string
   /** Enables `global.enableConsulNamespaces` in both clusters. Without it, each release keeps its setting. */
   readonly enableNamespaces?: boolean
-  /** Whether the secondary joins by invitation, or is converted, instead of getting the federation secret. */
+  /**
+   * Joins the secondary with an invitation instead of the shared federation secret. A secondary that already uses the
+   * federation secret is converted.
+   */
   readonly invite?: boolean
-  /** The prefixes of the services whose config entries an invited secondary may write. */
+  /** Service name prefixes. An invited secondary may write config entries for the services that match. */
   readonly configWrite?: readonly string[]
 }
 
@@ -44,7 +47,11 @@ export function invitedJoinOptions(
   }
 }
 
-/** A new secondary follows the primary, whose config entries it replicates. An existing one may have flat pods. */
+/**
+ * Whether to enable Consul namespaces in the secondary. A new secondary inherits the primary's setting, because it
+ * replicates the primary's config entries. An existing secondary does not inherit the setting, because its pods may
+ * still use flat (unqualified) service names.
+ */
 export function secondaryGetsNamespaces(
   options: FederateOptions,
   primary: ControllerSettings,

@@ -67,7 +67,8 @@ export async function preflightBothClusters(
     if (pods > 0) {
       const text = `${side.tools.name}: namespaces: ${pods} injected pods have flat service names, and their calls can fail from the moment namespaces are enabled until they are restarted`
       const hint = 'follow the migration in docs/kubernetes/namespaces.md'
-      // An explicit Helm value is the way to accept the interruption.
+      // Fail if `-enable-namespaces` caused this. Setting the Helm value explicitly accepts the outage, so only warn
+      // then.
       if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
       else print(`Warning: ${text}. To avoid that, ${hint}`)
     }

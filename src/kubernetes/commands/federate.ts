@@ -31,7 +31,10 @@ import { helmValuesInput } from './preflight.ts'
 import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
 const STEP_TIMEOUT_SECONDS = 300
-/** The primary publishes the addresses of its gateways within seconds, so a refusal that lasts longer is final. */
+/**
+ * How long to retry creating an invitation. The primary needs its mesh gateway addresses first, but publishes them
+ * within seconds, so an error that lasts longer is treated as permanent.
+ */
 const INVITE_TIMEOUT_SECONDS = 30
 const NEEDS_INVITE =
   '-config-write requires -invite: a secondary with the federation secret may write every config entry'
@@ -57,7 +60,8 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
 
   print('Running preflight checks on both clusters')
-  // A secondary that has joined by invitation never gets the federation secret. Preflight reports unreadable values.
+  // A secondary that has joined by invitation never gets the federation secret. A failure to read the Helm values is
+  // ignored here, because the preflight checks report it.
   const before = await valuesOfRelease(options.release, secondary.tools).catch(() => undefined)
   const invites = options.invite === true || invitationKeyOf(before) !== undefined
   if (!invites && options.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
@@ -121,7 +125,8 @@ async function joinWithSecret(
   let secret = await read(primary)
   const held = await read(secondary).catch(() => undefined)
   if (held !== undefined && held.caKey !== secret.caKey) {
-    // After a rotation of the server CA, a member keeps the old CA as its local one, because its running pods trust only that.
+    // The CAs differ after a server CA rotation. A secondary that has already joined retains the old CA for TLS within
+    // its datacenter, because its running pods trust only the old CA.
     const lookUp = () =>
       joinedBy(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
     if (
@@ -184,7 +189,7 @@ async function joinByInvitation(
   const values = withNamespaces(invitedValues(present, joining), secondaryGetsNamespaces(options, settings, present))
   const installed = await install(secondary, options, values, dependencies)
   const assertJoined = async () => {
-    if (!(await hasJoined())) throw new Error('it has not redeemed the invitation yet')
+    if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')
   }
   await waitFor(`"${datacenter}" to join`, assertJoined, dependencies)
   return installed

@@ -30,7 +30,7 @@ function merged(...layers: readonly Values[]): Values {
 const at = (values: unknown, path: string): unknown =>
   path.split('.').reduce((section, key) => (isValues(section) ? section[key] : undefined), values)
 
-/** The chart also accepts strings for boolean values. */
+/** Whether a boolean Helm value is true. Like the chart, accepts the string "true" too. */
 const isOn = (values: unknown, path: string): boolean => String(at(values, path)).trim().toLowerCase() === 'true'
 
 const listAt = (values: unknown, path: string): readonly unknown[] => {
@@ -153,7 +153,7 @@ export function invitationKeyOf(present: Values | undefined): SecretKey | undefi
 export interface InvitedJoinOptions {
   readonly datacenter: string
   readonly invitation: SecretKey
-  /** What the primary has enabled. */
+  /** Whether the primary has ACLs enabled. */
   readonly acls: boolean
   readonly encryptsGossip: boolean
 }

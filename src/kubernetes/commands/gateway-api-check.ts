@@ -1,6 +1,6 @@
 /**
- * Checks what API gateways need from the cluster: the Gateway API CRDs, and a name for their GatewayClass. Neither
- * prevents an installation, so the findings are warnings.
+ * Checks the prerequisites of API gateways: the Gateway API CRDs are installed, and the GatewayClass name is not taken.
+ * The chart installs even if these checks fail, so the findings are warnings.
  */
 import { messageOf } from '#base'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -27,13 +27,13 @@ export async function checkGatewayApi(
     const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
     if (classes !== undefined) return foreignClassFindings(settings.apiGateways.className, settings.release, classes)
     const hint = 'install them now or later: https://gateway-api.sigs.k8s.io/guides/'
-    return [{ level: 'warning', what, text: 'the CRDs are not installed, and API gateways wait for them', hint }]
+    return [{ level: 'warning', what, text: 'the CRDs are not installed, so API gateways cannot be created yet', hint }]
   } catch (error) {
     return [{ level: 'warning', what, text: `cannot list the GatewayClasses: ${messageOf(error)}` }]
   }
 }
 
-/** Reports that another controller or release has the name of the release's GatewayClass. */
+/** Warns if the configured GatewayClass already exists and belongs to another controller or Helm release. */
 export function foreignClassFindings(
   className: string,
   release: string,
@@ -44,6 +44,6 @@ export function foreignClassFindings(
   const [controller = CONTROLLER_NAME, other] = [found.spec?.controllerName, otherReleaseOf(found, release)]
   if (controller === CONTROLLER_NAME && other === undefined) return []
   const owner = controller === CONTROLLER_NAME ? `the release "${other}"` : `the controller ${controller}`
-  const text = `GatewayClass "${className}" belongs to ${owner}, which keeps its Gateways`
+  const text = `GatewayClass "${className}" belongs to ${owner}, which continues to manage the Gateways of that class`
   return [{ level: 'warning', what, text, hint: 'choose another name with connectInject.apiGateway.className' }]
 }

@@ -17,7 +17,7 @@ export async function listGatewayApi<T>(
     const list = await tools.get<{ readonly items: readonly T[] }>([`${plural}.${GATEWAY_GROUP}`, '--all-namespaces'])
     return list?.items ?? []
   } catch (error) {
-    // kubectl prints the second message while its discovery cache still has a deleted CRD.
+    // kubectl prints "could not find the requested resource" while its discovery cache still has a deleted CRD.
     const isMissing = /doesn't have a resource type|could not find the requested resource/
     if (kubernetesError.is(error, 'TOOL_FAILED') && isMissing.test(error.message)) return undefined
     throw error

@@ -47,7 +47,7 @@ export async function checkInvitation(
   if (problems.length > 0) return problems
   if (invitation.expiresAtMs > clock.wallMs())
     return [{ level: 'ok', what, text: `from primary "${invitation.primary}"` }]
-  // A datacenter needs its invitation only once.
+  // An invitation is used only once, to join, so expiry is harmless if the release was already installed with one.
   const installed = (await installedReleases(tools, 'here')).find(({ release }) => release === settings.release)
   const expired = `it expired at ${new Date(invitation.expiresAtMs).toISOString()}`
   if (!installed?.invitation.secretName) return [problem(expired, renew)]

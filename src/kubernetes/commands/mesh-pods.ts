@@ -20,7 +20,10 @@ export const ALL_NAMESPACES = ['--all-namespaces'] as const
 export const listObjects = async <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
   (await tools.get<{ readonly items: readonly T[] }>(args))?.items ?? []
 
-/** For objects that only refine a result, so that a user whom RBAC forbids to list them still gets the rest. */
+/**
+ * Like listObjects(), but returns an empty list if RBAC forbids the request. Use it for optional inputs, so that a user
+ * with limited permissions still gets a result.
+ */
 export const listIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
   listObjects<T>(tools, ...args).catch((error: unknown) => {
     if (!/\bforbidden\b/i.test(messageOf(error))) throw error
@@ -50,11 +53,14 @@ export async function injectedPods(
   return pods.filter((pod) => isActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_RELEASE, name, namespace }))
 }
 
-/** Only the servers know the binding rules. The controller reports a pod that they reject in an Event. */
+/**
+ * Assumes that every pod can log in, because the ACL binding rules are not available here. If the rules reject a pod,
+ * the controller reports that in a Kubernetes Event.
+ */
 const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
 
 /**
- * Plans the pods as the controller does.
+ * Builds the controller's `ClusterModel`, which computes how each pod is registered in the catalog.
  *
  * @param scopes - for each read, the kubectl flags that select its namespaces
  * @throws TOOL_FAILED, TOOL_MISSING
@@ -80,7 +86,8 @@ export async function modelOf(
   for (const account of accounts) model.onAccount(account, undefined)
   for (const pod of pods) model.onPod(pod, undefined)
   const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]))
-  // A flat pod has started only if the catalog has it, and the controller then lets it keep its names.
+  // A running pod that was injected before namespaces were enabled must already be in the catalog, or it could not have
+  // started. The controller preserves such a pod's flat service names, so do the same here.
   const flatNamesOf = (uid: string) => {
     const pod = byUid.get(uid)
     if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || isNamespacedPod(pod)) return []
@@ -101,7 +108,7 @@ export function proxiesOf(
   proxies: readonly ProxyStatus[],
 ): readonly ProxyStatus[] {
   const onNode = proxies.filter(({ Node }) => Node === `${spec.nodeName}${POD_NODE_SUFFIX}`)
-  // Of two pods with the same name on one node, the second has its namespace in its IDs.
+  // If two pods on a node have the same name, the proxy IDs of the pod registered second include its namespace.
   const qualified = onNode.filter(({ ID }) => ID.startsWith(`${name}.${namespace}.`))
   if (qualified.length > 0) return qualified
   const isOf = (id: string, pod: string) => id === pod || id.startsWith(`${pod}-`) || id.startsWith(`${pod}.`)

@@ -61,7 +61,10 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
   return [{ level: 'ok', what: WHAT, text: 'all pods and resources of this cluster are ready for qualified names' }]
 }
 
-/** A flat name with a qualified counterpart is that service's alias. Any other name is in `default`. */
+/**
+ * Maps each unqualified service name in the catalog to its namespaces. If the name also occurs in qualified form, the
+ * flat name is only an alias, and the namespaces come from the qualified names. Otherwise the namespace is `default`.
+ */
 function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNamespaces'] {
   const folded = names.map(foldCase)
   const qualified = folded.map(splitQualifiedName).filter(({ namespace }) => namespace !== DEFAULT_NAMESPACE)

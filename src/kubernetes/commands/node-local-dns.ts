@@ -13,7 +13,7 @@ export const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
 export interface CacheContext {
   /** The IPs of the cluster DNS Services. */
   readonly clusterDns: readonly (string | undefined)[]
-  /** The domain's entry in the kube-dns stub domains, for which the cache generates a block of its own. */
+  /** The domain's entry in the kube-dns `stubDomains`. NodeLocal DNSCache generates a server block for each entry. */
   readonly stub: unknown
 }
 
@@ -52,11 +52,11 @@ export function cacheCorefile(
   if (hasOwnRule || (upstreams.length > 0 && upstreams.every((each) => reaching.includes(each)))) return others
   // The cache uses the node's network, where a block without the root zone's "bind" would take port 53 from the node.
   if (argumentsOf('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
-  // The cache's image tag does not tell its CoreDNS version, so the block uses no option that an old version rejects.
+  // The cache's image tag does not reveal its CoreDNS version, so the block uses no option that an old version rejects.
   return addServerBlock(corefile, forwarded, { canVerify: false })
 }
 
-/** What the operator still has to do so that the cache loads the block, and keeps it. */
+/** Returns any manual steps needed to make NodeLocal DNSCache load the new server block and to prevent a revert. */
 export function cacheNotes(
   configMap: string,
   corefile: string,
@@ -65,7 +65,7 @@ export function cacheNotes(
 ): readonly string[] {
   if (removeServerBlock(corefile, domain) === corefile) return []
   const notes: string[] = []
-  // The upstream manifest has the add-on manager's label even if it is applied by hand, so the label proves nothing.
+  // The upstream manifest carries this label even when applied by hand, so an add-on manager may not really exist.
   const isReconciled = labels['addonmanager.kubernetes.io/mode'] === 'Reconcile'
   const manager = isReconciled ? 'an add-on manager' : labels['app.kubernetes.io/managed-by']
   if (manager !== undefined) {

@@ -32,7 +32,7 @@ import {
 export interface PodCall {
   /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
-  /** See parseDialedAddress(). */
+  /** The address that the pod dials, in a format that parseDialedAddress() accepts. */
   readonly service: string
   /**
    * The called service's datacenter. If undefined, the datacenter is taken from the pod's upstream for that service.
@@ -41,7 +41,7 @@ export interface PodCall {
   readonly release: string | undefined
 }
 
-/** How many of the services behind a headless Service are tried. Each costs a call to a server. */
+/** Maximum number of mesh services to diagnose behind a headless Service. Each needs one request to a server. */
 const MAX_DESTINATIONS = 4
 
 /**
@@ -83,7 +83,8 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
     return stopped(
       rejectionOf(pod, plan, events) ?? { text: "the pod's Envoy is not connected to any server", hint: RESTART_HINT },
     )
-  // The ACL rules, which only the servers know, can give a pod another name during a migration.
+  // Prefer the name under which the proxy is connected. During a name migration it can differ from the name computed
+  // here, because it depends on ACL rules that only the servers have.
   const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
 
   const { upstreams, transparentProxy } = podOptions(pod, {}, settings.injection)
@@ -110,8 +111,8 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
 }
 
 /**
- * The servers diagnose the main port, with the protocol of its config entries. On a TCP port, an intention with L7
- * permissions denies every connection.
+ * Corrects the intention hop for the dialed port. The servers diagnose only the service's main port, using the protocol
+ * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
  */
 function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: Destination): CallHop {
   if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
@@ -121,7 +122,7 @@ function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: Destina
       ...hop,
       State: 'unknown',
       Text,
-      Hint: 'if a ServiceDefaults sets the protocol tcp, they deny the main port',
+      Hint: 'if a ServiceDefaults sets the protocol to tcp, the L7 permissions deny all connections to the main port',
       Command: '',
     }
   }
@@ -151,7 +152,7 @@ async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools:
   return finding ?? { text: 'the pod has no sidecar, so it is not in the mesh', hint }
 }
 
-/** Why an injected pod cannot call anything yet. */
+/** Explains why an injected pod cannot make any calls yet; undefined if nothing prevents it. */
 async function obstacleOf(
   pod: MeshPod,
   plan: PodPlan | undefined,
@@ -159,7 +160,7 @@ async function obstacleOf(
   tools: ClusterTools,
 ): Promise<Explanation | undefined> {
   const { name, namespace = '' } = pod.metadata
-  // An Event can outlive its problem, so it does not count against a pod that has started.
+  // An Event can outlive its problem, so ignore Events once the pod has started.
   const rejection = rejectionOf(pod, plan, waitsForMesh(pod) ? events : [])
   if (waitsForMesh(pod)) {
     const reason = rejection ?? (await waitingReason(pod, events, tools))

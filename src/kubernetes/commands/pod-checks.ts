@@ -29,7 +29,7 @@ import { explanationOf, podWarningEvents, rejectionOf, waitingReason, waitsForMe
 
 /** Grace period for a new pod to start, and for its Envoy to receive its first configuration. */
 const STARTUP_GRACE_MS = 60_000
-/** Each log costs a kubectl call, and many waiting pods usually share one cause. */
+/** Maximum number of pod logs to read. Each log needs a kubectl call, and many waiting pods usually share one cause. */
 const MAX_LOGS = 8
 const GATEWAY_SELECTOR = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
 
@@ -93,7 +93,7 @@ export async function podChecks(
   ]
 }
 
-/** Reports the pods that the controller rejects or that are stuck, and the problems of names and Services. */
+/** Reports pods that the controller rejects, pods stuck in Init, service name clashes and Service errors. */
 async function registrationFindings(
   pods: readonly MeshPod[],
   isConnected: (pod: MeshPod) => boolean,
@@ -107,7 +107,8 @@ async function registrationFindings(
   const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
     const what = nameOf(pod)
     const plan = model.planOf(pod.metadata.uid ?? '')
-    // An Event outlives its problem if the controller is replaced in between.
+    // Ignore Events for a connected pod: a controller restart can leave a warning Event behind after the problem is
+    // fixed.
     const rejection = rejectionOf(pod, plan, isConnected(pod) ? [] : events)
     if (waitsForMesh(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
       const reason = rejection ?? (await waitingReason(pod, events, tools, logs++ < MAX_LOGS))
@@ -120,7 +121,10 @@ async function registrationFindings(
   return [...(await Promise.all(ofPods)).flat(), ...serviceFindings(model)]
 }
 
-/** A shared name is only a warning, because one service may span namespaces on purpose. */
+/**
+ * Reports name clashes and Service errors. A service name used in several namespaces is only a warning, because one
+ * service may span namespaces on purpose.
+ */
 function serviceFindings(model: ClusterModel): readonly Finding[] {
   const clashes = [...model.namespaces.keys()].sort().flatMap((name): readonly Finding[] => {
     const namespaces = [...(model.namespaces.get(name) ?? [])].sort()
@@ -137,7 +141,10 @@ function serviceFindings(model: ClusterModel): readonly Finding[] {
   return [...clashes, ...others]
 }
 
-/** During a migration, migrationFindings() reports the flat pods. */
+/**
+ * Reports pods that still have flat service names although namespaces are enabled. Returns nothing during a name
+ * migration, when migrationFindings() reports them.
+ */
 function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSettings): readonly Finding[] {
   if (!injection.qualifiedNames || injection.nameMigration !== '') return []
   return pods

@@ -11,7 +11,7 @@ import { installedRelease } from './releases.ts'
 import { execInServer } from './server-exec.ts'
 import { shellWord } from './waiting-pods.ts'
 
-/** How the CLI rejects a command that it does not have: since 0.2.0, and in 0.1.0. */
+/** Matches the CLI's error for an unknown command. The second alternative is the wording of version 0.1.0. */
 const UNKNOWN_COMMAND = /^(?:Unknown command |Run ".*": there is no such command)/
 
 async function readyServer(settings: ControllerSettings, tools: ClusterTools): Promise<Pod> {

@@ -15,7 +15,10 @@ import { listIfAllowed } from './mesh-pods.ts'
 export const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
 const UNPROTECTED = 'intentions do not apply to its inbound or outbound traffic'
 
-/** Whole pods of a large cluster would exceed the output limit. kubectl prints maps as JSON, without tabs or newlines. */
+/**
+ * The pod fields to fetch, since complete pods would exceed the output limit in a large cluster. Tabs and newlines are
+ * safe separators, because kubectl prints maps as compact JSON.
+ */
 const FIELDS = [
   ...['metadata.namespace', 'metadata.name', 'metadata.deletionTimestamp', 'spec.hostNetwork'],
   ...['metadata.labels', 'metadata.annotations'],
@@ -23,7 +26,7 @@ const FIELDS = [
 
 type Labels = Readonly<Record<string, string>>
 
-/** @throws TOOL_FAILED, TOOL_MISSING */
+/** Reports all pods in the cluster that should have a sidecar but have none. @throws TOOL_FAILED, TOOL_MISSING */
 export async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
   const [text, namespaces] = await Promise.all([
@@ -46,7 +49,9 @@ export async function uninjectedPods(settings: ControllerSettings, tools: Cluste
   })
 }
 
-/** Says why a pod has no sidecar; empty if nothing asks for one. A restart is advised only if it would help. */
+/**
+ * Explains why a pod has no sidecar; empty if injection was not requested. A restart is advised only if it would help.
+ */
 export function uninjectedFindings(
   pod: InjectablePod,
   namespaceLabels: Labels,

@@ -1,5 +1,5 @@
 /**
- * Tests the removal of what Multi-Cluster Services leave behind once the setting is off.
+ * Tests cleaning up leftovers of Multi-Cluster Services after the feature has been disabled.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * Removes what Multi-Cluster Services leave behind after a release: its ServiceImports, and the forwarding of
- * `clusterset.local`.
+ * Cleans up Multi-Cluster Services after a Helm release is uninstalled: deletes the release's ServiceImports and
+ * removes DNS forwarding for `clusterset.local`.
  */
 import { messageOf } from '#base'
 import { CLUSTER_SET_DOMAIN, clusterIdOf } from '#mesh'
@@ -10,7 +10,8 @@ import { removeDomainForwarding, stopClusterSetForwarding } from './cluster-dns.
 import type { ClusterTools } from './cluster-tools.ts'
 
 /**
- * Never throws, because the release is already gone. It also looks if the setting is off, because it may have been on.
+ * Deletes the ServiceImports and the DNS forwarding. Runs even if Multi-Cluster Services are disabled, because they may
+ * have been enabled earlier. Never throws, because the release is already uninstalled.
  *
  * @param others - the other releases in the cluster
  * @param address - IP of the release's DNS Service, if known

@@ -23,7 +23,10 @@ export const explanationOf = (error: unknown): Explanation => ({
   ...(error instanceof HanseError && error.hint ? { hint: error.hint } : {}),
 })
 
-/** The status of the init container that a pending pod waits for. A native sidecar only has to start. */
+/**
+ * The status of the init container that a pending pod waits for. A native sidecar blocks the pod until it has started;
+ * other init containers block until they exit successfully.
+ */
 export function blockingContainer({ spec, status }: MeshPod) {
   if (status?.phase !== 'Pending') return undefined
   const isSidecar = (name: string) => spec.initContainers?.some((each) => each.name === name && each.restartPolicy)
@@ -45,7 +48,10 @@ export const podWarningEvents = (tools: ClusterTools, scope: readonly string[]):
 const eventsOf = ({ metadata }: MeshPod, events: readonly EventObject[]) =>
   events.filter(({ involvedObject }) => involvedObject.uid === metadata.uid)
 
-/** Why the controller does not register a pod. Its Event comes first, because only the controller knows the ACL rules. */
+/**
+ * Explains why the controller does not register a pod. The controller's Event takes precedence over `plan`, because
+ * only the controller knows the ACL rules.
+ */
 export function rejectionOf(
   pod: MeshPod,
   plan: PodPlan | undefined,
@@ -62,9 +68,9 @@ export function rejectionOf(
 }
 
 /**
- * What Kubernetes and the container's log say about a waiting pod.
+ * Explains why a pod is stuck in Init, from the container's log, its status, or the pod's Events.
  *
- * @param readsLog - whether to spend a kubectl call on the log
+ * @param readsLog - whether to read the log, which needs an extra kubectl call
  */
 export async function waitingReason(
   pod: MeshPod,

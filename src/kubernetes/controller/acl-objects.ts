@@ -2,10 +2,10 @@
  * Desired ACL objects of a datacenter on Kubernetes: policies, roles, auth methods and binding rules. No I/O.
  *
  * The names match Consul's Helm chart, so existing scripts find them. A secondary appends its datacenter name to the
- * names of objects that are stored in the primary. An invited secondary may write only policies that are scoped to
- * itself, so it uses other names than those that it had before a conversion. The controller recognizes the objects that it
- * owns by their description. Names are not enough for that, because some are derived from Gateway names, which users
- * choose.
+ * names of objects that are stored in the primary. A secondary that joined by invitation may write only policies scoped
+ * to its own datacenter. Its objects therefore have different names from those of a secondary that uses the federation
+ * secret. The controller recognizes the objects that it owns by their description. Names are not enough for that,
+ * because some are derived from Gateway names, which users choose.
  */
 import { ACCOUNT_BIND_NAME, gatewayKeysName, POD_POLICY_NAME } from '#acl'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
@@ -63,7 +63,7 @@ export interface BindingRuleObject {
 export interface AclObjects {
   readonly methods: readonly AuthMethodObject[]
   readonly rules: readonly BindingRuleObject[]
-  /** Binding rules that the controller writes with other settings, and deletes with the current ones. */
+  /** Binding rules to delete: earlier settings may have required them, but the current settings do not. */
   readonly obsoleteRules?: readonly BindingRuleObject[]
 }
 
@@ -172,7 +172,10 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
   }
 }
 
-/** A component's policy and role in an invited datacenter. The primary accepts only names that end with that of the datacenter. */
+/**
+ * A component's policy and role in an invited datacenter. The primary accepts only names that end with the datacenter's
+ * name.
+ */
 function scopedObjects(datacenter: string, account: string, component: string, Rules: string) {
   const named = (stem: string) => ({
     Name: `${stem}-${datacenter}`,
@@ -199,7 +202,7 @@ export function gatewayAcl(
     Description: `${object.Description}, managed for a Kubernetes Gateway`,
     earlierDescription: object.Description,
   })
-  // Only with `allNamespaces` does a gateway's record contain private keys.
+  // The gateway needs permission to read private keys from the servers only if `allNamespaces` is enabled.
   const keys = settings.apiGateways.allNamespaces ? [gatewayKeysName(gateway.name)] : []
   const policy = { ...acl.policy, Rules: edgeGatewayRules(gateway.name, keys), earlierRules: acl.policy.Rules }
   return { ...acl, policy: marked(policy), role: marked(acl.role) }
@@ -235,7 +238,8 @@ const DEFAULT_SELECTOR = 'serviceaccount.name!=default'
 
 /**
  * The binding rule that lets a pod act as the services that the controller has registered for it. The chart's default
- * selector only keeps the pods of all namespaces from sharing a service named `default`, so it does not apply here.
+ * selector is dropped here. Its only purpose is to stop pods with the `default` ServiceAccount from sharing a service
+ * named `default`, and this rule does not use ServiceAccount names as service names.
  */
 export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSettings): BindingRuleObject {
   const selector = bindingRuleSelector.trim()
@@ -248,11 +252,17 @@ export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSett
   }
 }
 
-/** Whether a ServiceAccount can act as the service of the same name: with flat names, and during a migration. */
+/**
+ * Whether a ServiceAccount can act as the service of the same name. True with flat service names, and during a
+ * migration to qualified names.
+ */
 export const bindsAccountNames = ({ injection }: ControllerSettings): boolean =>
   !injection.qualifiedNames || injection.nameMigration !== ''
 
-/** @param linked - the services currently linked to terminating gateways */
+/**
+ * Computes all ACL objects that the datacenter needs.
+ * @param linked - the services currently linked to terminating gateways
+ */
 export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
   const { acls, federation, gateways } = settings
   const secondary = isSecondary(settings)
@@ -313,8 +323,8 @@ const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: 
 })
 
 /**
- * Lets the controller log in as a local administrator when a rotation has revoked the management token. That gives its
- * ServiceAccount nothing new, because the account can read the Secret with that token.
+ * Lets the controller log in as a local administrator when a rotation has revoked the management token. This is no
+ * privilege escalation, because the controller's ServiceAccount can already read the Secret with that token.
  */
 function recoveryAcl(settings: ControllerSettings): { method: AuthMethodObject; rule: BindingRuleObject } {
   const Description = 'Kubernetes Auth Method for the controller during a rotation'

@@ -277,7 +277,7 @@ export async function reconcileAnonymousPolicy(client: HttpClient, policy: Polic
   await client.expect('PUT', ANONYMOUS_TOKEN.path, { body })
 }
 
-/** Whether the servers know a token. @throws SERVERS_NOT_READY if they cannot tell */
+/** Whether an ACL token exists on the servers. @throws SERVERS_NOT_READY if the lookup fails */
 export async function isKnownToken(client: HttpClient, token: string): Promise<boolean> {
   const { status, body } = await client.request('GET', OWN_TOKEN.path, { token })
   const text = body.toString('utf8').trim()

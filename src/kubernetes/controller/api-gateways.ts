@@ -21,7 +21,7 @@ import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
 import type { RecordLookup } from './service-parents.ts'
 import { type ControllerSettings, isInvited } from './settings.ts'
 
-/** How long the controller trusts what it has read from the servers. */
+/** Resync interval: cached Gateway and route records older than this are read again from the servers. */
 const RESYNC_MS = 25_000
 
 interface Plan extends RoutesPlan {
@@ -87,7 +87,7 @@ export class ApiGateways {
 
   /** Updates the status of routes and policies. */
   async updateRouteStatus(): Promise<void> {
-    // A new leader must not overturn conditions that depend on the servers before it has asked them.
+    // Some conditions depend on the servers' state, so a new leader must read that state before it overwrites them.
     if (this.#plan === undefined || !this.#hasAskedServers) return
     const gaps = {
       areServersOld: !this.#records.areSupported,
@@ -120,7 +120,8 @@ export class ApiGateways {
       if (isResync || plan.gateways.some(({ Service }) => !this.#records.hasGateway(Service))) {
         await this.#entries.readForeignGateways(client, this.#settings.datacenter)
       }
-      // The next plan triggers this step again.
+      // The plan is stale, because the config entries with other owners have changed. Replanning triggers publish()
+      // again.
       if (!isDeepStrictEqual(plan.foreignEntries, this.#entries.foreign)) return
       if (isResync) this.#resyncedMs = nowMs
       const routes = plan.routes.flatMap(({ record }) => record ?? [])
@@ -130,17 +131,20 @@ export class ApiGateways {
     }
   }
 
-  /** Provides the records of the cluster's Services. Call it whenever they may have changed. */
+  /** Sets the lookup for the cluster's KubernetesService records. Call it whenever the records may have changed. */
   setServiceRecords(recordsOf: RecordLookup): void {
     this.#routes.setServiceRecords(recordsOf)
   }
 
-  /** Asks the servers about the backends that have no Kubernetes Service, and the config entries of Service parents. */
+  /**
+   * Queries the servers for two inputs to route status: whether each backend without a Kubernetes Service exists in the
+   * mesh, and which config entries exist for the Services that routes use as a `parentRef`.
+   */
   readMeshNames(client: HttpClient): Promise<void> {
     return this.#routes.readMeshNames(client)
   }
 
-  /** Whether a route's status waits for readMeshNames(). */
+  /** Whether readMeshNames() must run before the status of some route can be computed. */
   get needsMeshNames(): boolean {
     return this.#routes.hasNewParents || this.#plan?.routes.some(({ isPending }) => isPending) === true
   }
@@ -149,7 +153,7 @@ export class ApiGateways {
     return Number.isFinite(this.#resyncedMs)
   }
 
-  /** The gateways whose planned record the servers have. */
+  /** Service names of the gateways whose KubernetesGateway record on the servers is up to date. */
   #published(): ReadonlySet<string> {
     const stored = (this.#plan?.gateways ?? []).filter((gateway) => this.#records.isStored(gateway))
     return new Set(stored.map(({ Service }) => Service))

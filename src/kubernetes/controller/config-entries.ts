@@ -29,7 +29,7 @@ import { flatNameUse } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
-/** Matches the primary's refusal of an entry that an invited datacenter may not write. */
+/** Matches the primary's error when an invited datacenter writes a config entry that it has no grant for. */
 const GRANT_REFUSAL = /Permission denied.*hanse federation grant/s
 
 export interface ConfigEntriesDependencies {
@@ -124,8 +124,9 @@ export async function readStoredEntries(
 }
 
 /**
- * @param abandoned - the stored entries that the resource wrote and that no resource owns any longer
- * @returns whether one of those is still waiting to be deleted
+ * Syncs one custom resource to its config entries.
+ * @param abandoned - stored entries that this resource wrote earlier but that no resource defines any longer
+ * @returns whether an abandoned entry is still waiting to be deleted
  */
 async function reconcileResource(
   claim: Claim,
@@ -146,13 +147,14 @@ async function reconcileResource(
     if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
     if (held instanceof HanseError) throw held
     await writeEntries(claim, held, round)
-    // The old entries go only now that their replacements are stored.
+    // Delete the old entries only after their replacements have been stored.
     const kept: string[] = []
     for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, claim, round)))
     await updateStatus(kind, object, synced([...claim.warnings, ...kept], dependencies.clock), dependencies)
     return kept.length > 0
   } catch (thrown) {
-    // The periodic resync notices a new grant.
+    // Do not retry a write that the primary denied. If permission is granted later, the periodic resync writes the
+    // entry.
     const isDenied = thrown instanceof HanseError && GRANT_REFUSAL.test(thrown.message)
     const error = isDenied ? new NotSyncedError('NotGrantedError', thrown.message) : thrown
     await updateStatus(kind, object, notSynced(error, dependencies.clock), dependencies)
@@ -162,7 +164,7 @@ async function reconcileResource(
   }
 }
 
-/** Writes a resource's entries. A failure for one does not stop the other. */
+/** Writes a custom resource's config entries. If one write fails, the remaining entries are still written. */
 async function writeEntries(
   claim: Claim,
   held: ReadonlyMap<string, ConfigEntry>,
@@ -186,13 +188,13 @@ async function writeEntries(
   }
   const failures: unknown[] = []
   for (const desired of entries) await write(desired).catch((error: unknown) => failures.push(error))
-  // A transient error comes first, because only that is retried.
+  // Throw a transient error if there is one, because the caller retries only transient errors.
   if (failures.length > 0) throw failures.find((error) => !(error instanceof NotSyncedError)) ?? failures[0]
 }
 
 /**
- * Deletes an entry that a resource wrote under its earlier name. The servers refuse that while other entries depend on
- * it, so repeated attempts delete the entries of all kinds in a valid order.
+ * Deletes an entry that a resource wrote under its earlier name. The servers reject the deletion while other entries
+ * depend on the entry, so retrying eventually deletes all old entries in dependency order.
  *
  * @returns why the entry is kept for now; empty if it is deleted
  */

@@ -217,7 +217,8 @@ class Leader {
       try {
         await this.#reconcileAclObjects()
       } catch (error) {
-        // A conversion that is stuck, for example on an expired invitation, must not stop the registration of pods.
+        // ACL setup can fail while a secondary switches from the federation secret to an invitation, e.g. if the
+        // invitation has expired. As long as login works, let pod registration continue.
         if (isInvited(settings) && (await this.#tasks.canLogIn())) this.#tasks.localAclReady.resolve()
         throw error
       }
@@ -234,7 +235,8 @@ class Leader {
       })
     }
     const { datacenter } = settings
-    // Any release can become the primary, and converted secondaries remain after the federation secret is turned off.
+    // Run this task even without `createFederationSecret`: any datacenter can be promoted to primary, and secondaries
+    // that have switched to an invitation leave auth methods to clean up.
     if (mayFederate(settings)) {
       this.#tasks.start('logins from other datacenters', 30 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise
@@ -346,7 +348,7 @@ class Leader {
         const dependencies = { ...this.#tasks.dependencies, repeatFilter, client }
         const isWaiting = await reconcileConfigEntries(kind, objects.all, place, dependencies, naming)
         if (!isWaiting || isRecheckScheduled) return
-        // No Kubernetes event signals that an old entry has become unused.
+        // Poll, because no Kubernetes event signals that an old entry has become unused.
         isRecheckScheduled = true
         const recheck = () => {
           isRecheckScheduled = false

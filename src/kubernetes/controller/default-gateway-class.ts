@@ -1,6 +1,6 @@
 /**
- * Creates the release's GatewayClass. The chart cannot, because the CRD may be installed later, and Helm can neither
- * upgrade nor uninstall a release after the CRD of one of its objects has been deleted.
+ * Creates the release's GatewayClass. The GatewayClass is not part of the chart, for two reasons: its CRD may be
+ * installed after the chart, and deleting the CRD would make `helm upgrade` and `helm uninstall` fail.
  */
 import { DiscoveredInformer } from '../api/discovered-informer.ts'
 import type { InformerDependencies } from '../api/informer.ts'
@@ -31,7 +31,8 @@ export class DefaultGatewayClass {
     await this.#classes.ready
     const { resource } = this.#classes
     if (resource === undefined || this.#classes.get(apiGateways.className) !== undefined) return
-    // Kubernetes deletes the class with its owner, when API gateways are disabled or the release is uninstalled.
+    // Make the chart's ClusterRole the owner, so that Kubernetes garbage-collects the GatewayClass when API gateways
+    // are disabled or the release is uninstalled.
     const role = await api.get(CLUSTER_ROLES, `${prefix}-api-gateway`)
     if (role === undefined) return
     const { name, uid } = role.metadata

@@ -10,7 +10,7 @@ import type { Naming } from '../definitions/naming.ts'
 
 export const FINALIZER = `finalizers.${GROUP}`
 
-/** A custom resource and the entries that it stands for. */
+/** A custom resource and the config entries that it defines. */
 export interface Claim extends DesiredEntries {
   readonly object: CustomObject
 }
@@ -39,12 +39,14 @@ export class EntryClaims {
       .map((object) => ({ object, ...desiredEntries({ kind, object }, datacenter, naming) }))
     const live = this.all.filter(({ object }) => !isDeleted(object))
     for (const claim of this.all) this.#byKey.set(resourceKey(claim), claim)
-    // A rejected resource comes first, so that a valid one with the same flat name cannot delete the entry it keeps.
+    // A rejected resource retains the entry that it wrote earlier. Attribute the flat name to the rejected resource, so
+    // that a valid resource with the same flat name does not delete that entry.
     for (const claim of [...live.filter(({ rejection }) => rejection !== undefined), ...this.all].reverse()) {
       if (hasFinalizer(claim.object)) this.#byFlatName.set(foldCase(entryNameOf(kind, claim.object)), claim)
     }
     const wanted = live.flatMap((claim) => claim.entries.map((desired) => ({ claim, ...desired })))
-    // The oldest resource wins, but an alias yields to the service of that name in the `default` namespace.
+    // The oldest resource wins, except that a service in the `default` namespace always wins over a flat-name alias of
+    // a service in another namespace.
     for (const { claim, name, entry } of wanted.sort((a, b) => Number(a.isAlias) - Number(b.isAlias))) {
       // A resource that was synced once still owns its entry, even if a later Hanse version rejects its spec.
       if (entry === undefined && !hasFinalizer(claim.object)) continue
@@ -57,14 +59,18 @@ export class EntryClaims {
     return this.#owners.get(foldCase(name))
   }
 
-  /** Groups the stored entries that no resource owns any longer by the resource that wrote them, if it still exists. */
+  /**
+   * Finds the stored entries that no resource owns any longer, and groups them by the resource that wrote them. The key
+   * is undefined if that resource no longer exists.
+   */
   abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<Claim | undefined, readonly ConfigEntry[]> {
     const unowned = stored.filter((entry) => this.ownerOf(configEntryName(entry)) === undefined)
     return Map.groupBy(unowned, (entry) => {
       const key = entry.Meta?.[RESOURCE_META]
       const name = foldCase(configEntryName(entry))
       if (key === undefined) return this.#byFlatName.get(name)
-      // A successor may be deleted before it could overwrite the entry of a resource that is gone.
+      // If the original writer no longer exists, fall back to a terminating resource that defines the same entry. That
+      // resource may have been deleted before it could overwrite the entry, and must still clean it up.
       const isSuccessor = ({ entries }: Claim) => entries.some((desired) => foldCase(desired.name) === name)
       return this.#byKey.get(key) ?? this.all.find((claim) => isDeleted(claim.object) && isSuccessor(claim))
     })

@@ -11,7 +11,7 @@ import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 import type { ServerCAs } from './trust-api.ts'
 
-/** What the servers use. For a value that is undefined, the release's Secret applies. */
+/** The credentials that the servers currently use. An undefined field falls back to the release's Kubernetes Secret. */
 export interface MaterialInUse {
   readonly gossipKey: string | undefined
   readonly replicationToken: string | undefined
@@ -51,7 +51,8 @@ export async function reconcileFederationSecret(
 
 /**
  * Returns the CA from which a new secondary issues its server certificate, followed by the other CAs that it must trust.
- * That is the release's own CA until a rotation withdraws it. The key of an operator's CA never enters the Secret.
+ * The issuing CA is the Helm release's CA, until a rotation stops the servers from trusting that CA. If the operator
+ * supplied the new CA, its private key is never written to the federation secret.
  */
 export function caForSecondaries(own: PemPair, servers: ServerCAs | undefined): PemPair {
   if (servers === undefined || servers.CertPEM === '') return own

@@ -26,13 +26,13 @@ const keyOf = (entry: ConfigEntry): string => entryKey(entry.Kind, nameOf(entry)
 const isMadeHere = (entry: ConfigEntry, place: EntryDatacenters): boolean =>
   isManagedByThisCluster(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
 
-/** Sets of entries hold their `entryKey()`. */
+/** Syncs the config entries of Gateways and routes. All sets in this class identify entries by `entryKey()`. */
 export class GatewayApiEntries {
   readonly #onChange: () => void
   #wanted: readonly ConfigEntry[] = []
   #own: ReadonlySet<string> = new Set()
   #foreignInPrimary: ReadonlySet<string> = new Set()
-  /** Only `api-gateway` entries, as replicated to this datacenter. They are known while the primary is down. */
+  /** `api-gateway` entries with another owner, read from the local replica, which works even if the primary is down. */
   #foreignHere: ReadonlySet<string> = new Set()
   #plannedForeign: ReadonlySet<string> | undefined
 
@@ -51,7 +51,7 @@ export class GatewayApiEntries {
     return new Set([...this.#foreignInPrimary, ...this.#foreignHere])
   }
 
-  /** Whether the plan was computed with the foreign entries that are known now. */
+  /** Whether the plan was computed with the current value of `foreign`. */
   get #isCurrent(): boolean {
     return isDeepStrictEqual(this.foreign, this.#plannedForeign)
   }

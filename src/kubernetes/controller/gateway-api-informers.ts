@@ -38,8 +38,8 @@ export class GatewayApiInformers {
   }
 
   /**
-   * Resolves once every informer has its initial list. A kind that the controller may not list does not count as empty,
-   * because the plan would then delete gateways and routes, or drop the TLS of a backend.
+   * Resolves once every informer has its initial list. If RBAC forbids listing a kind, this fails instead of treating
+   * the list as empty. An empty list would make the controller delete gateways and routes, or disable TLS to a backend.
    *
    * @throws KUBE_STATUS if the API server denies a request in the meantime
    */

@@ -10,9 +10,9 @@ const RECORDS = {
   path: '/v1/internal/gateway-api',
   kind: struct('GatewayApiRecords', { Gateways: list(KubernetesGateway), Routes: list(KubernetesRoute) }),
 }
-/** Well below the servers' limit on a request body. */
+/** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
-/** The statuses with which the servers reject a record. Any other concerns the servers. */
+/** HTTP status codes that mean a record is invalid or too large. Other errors are not caused by the record. */
 const REJECTED: readonly unknown[] = [400, 413]
 
 export interface WantedRecords {
@@ -30,11 +30,14 @@ interface Change {
   readonly text: string
 }
 
-/** The same text for equal records, whether a list is empty or null. */
+/** Serializes a record for comparison, treating an empty list and null as equal. */
 const textOf = (json: unknown): string =>
   JSON.stringify(json, (_, value) => (Array.isArray(value) && value.length === 0 ? null : value))
 
-/** The servers never return a PEM key. A key cannot change without its certificate, so comparing that is enough. */
+/**
+ * Serializes a gateway for comparison, without private keys, which the servers never return. Comparing certificates is
+ * enough, because a new key requires a new certificate.
+ */
 const gatewayText = (gateway: KubernetesGateway): string => {
   const Certificates = (gateway.Certificates ?? []).map((each) => (each.AreFiles ? each : { ...each, PrivateKey: '' }))
   return textOf(KubernetesGateway.toJson({ ...gateway, Certificates }))
@@ -53,7 +56,9 @@ const putsOf = ({ gateways, routes }: WantedRecords): readonly Change[] => [
 ]
 
 export class GatewayApiRecords {
-  /** The text of each stored record. Undefined until read, and while the servers run a release without records. */
+  /**
+   * The stored records, serialized. Undefined before the first read(), and if the servers are too old to support them.
+   */
   #stored: Record<Table, Map<string, string>> | undefined
   #isStale = true
   #mayRetry = false
@@ -65,7 +70,7 @@ export class GatewayApiRecords {
     return this.#isStale
   }
 
-  /** Whether the server that answered the last read() keeps records. */
+  /** Whether the server that answered the last read() supports Gateway API records. */
   get areSupported(): boolean {
     return this.#stored !== undefined
   }
@@ -85,7 +90,7 @@ export class GatewayApiRecords {
     return rejected && rejected.text === textOf(KubernetesRoute.toJson(route)) ? rejected.error.message : undefined
   }
 
-  /** @throws the servers' errors */
+  /** Refreshes the cache from the servers. @throws the servers' errors */
   async read(client: HttpClient): Promise<void> {
     const response = await client.getAllowingNotFound(RECORDS.path)
     const found = response.status === 404 ? undefined : client.decode(RECORDS, response)
@@ -122,7 +127,7 @@ export class GatewayApiRecords {
     for (const [id, { error }] of this.#rejected) if (id.startsWith('Gateways/')) throw error
   }
 
-  /** Halves a rejected batch until the rejected records are alone. */
+  /** Applies a batch. If the servers reject it, bisects the batch to isolate the invalid records and apply the rest. */
   async #applyAccepted(client: HttpClient, batch: readonly Change[]): Promise<void> {
     try {
       await this.#apply(client, batch)
@@ -137,7 +142,7 @@ export class GatewayApiRecords {
       for (const { table, key, text, json } of batch) {
         if (json === undefined) throw error
         this.#rejected.set(`${table}/${key}`, { text, error })
-        // The earlier record of a route may have a backend that is no longer permitted.
+        // Delete the rejected route's previous record, because it may have a backend that is no longer permitted.
         if (table === 'Routes' && this.#stored?.Routes.has(key)) await this.#apply(client, [{ table, key, text: '' }])
       }
     }

@@ -25,7 +25,9 @@ import { type RecordLookup, ServiceParents } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 const NO_LABELS = {}
-/** The object has been deleted or changed. Either way, its informer triggers another plan. */
+/**
+ * HTTP status codes for a status write to a deleted or changed object. Safe to ignore: the informer triggers a replan.
+ */
 const OUTDATED: readonly unknown[] = [404, 409]
 
 /** The inputs that the plans of Gateways and routes have in common. */
@@ -76,7 +78,7 @@ export class GatewayApiRoutes {
     }
   }
 
-  /** All informers must have synced. */
+  /** Computes the plan for all routes and policies. All informers must have synced. */
   async plan(
     parents: readonly RouteParent[],
     shared: SharedObjects,
@@ -116,7 +118,7 @@ export class GatewayApiRoutes {
     if (await this.#serviceParents.readEntries(client)) this.#onChange()
   }
 
-  /** Whether readMeshNames() has yet to look for the config entries of some Service parent. */
+  /** Whether a route has a parent Service whose config entries readMeshNames() has not read yet. */
   get hasNewParents(): boolean {
     return this.#serviceParents.hasNewParents
   }
@@ -126,7 +128,8 @@ export class GatewayApiRoutes {
   }
 
   /**
-   * @param theirs - the parents that other releases serve
+   * Writes the status of routes and policies.
+   * @param theirs - the Gateways and ListenerSets that belong to other Helm releases
    * @throws the first error, after trying all objects
    */
   async updateStatus({ routes, policies }: RoutesPlan, theirs: ReadonlySet<string>): Promise<void> {
@@ -149,7 +152,8 @@ export class GatewayApiRoutes {
     const failures: unknown[] = []
     await forEachConcurrently(updates, async ({ informer: { resource }, object, status }) => {
       if (resource === undefined) return
-      // The write replaces the whole list, so the resource version protects what other controllers have added since.
+      // The write replaces the whole `parents` or `ancestors` list. Send the resourceVersion, so that the write fails
+      // instead of dropping an entry that another controller has just added.
       const { name, namespace = '', resourceVersion = '' } = object.metadata
       const update = { metadata: { name, namespace, resourceVersion }, status }
       await api.apply(resource, update, 'status').catch((error: unknown) => {

@@ -127,7 +127,7 @@ test("a gateway outside the release's namespace is registered for its pod, under
   assert.partialDeepStrictEqual(await client.get(instancesOf('shop_edge')), [
     { ServiceID: 'shop:edge-1', ServiceMeta: { 'pod-uid': 'second', 'k8s-namespace': 'shop' } },
   ])
-  // The registration of injected pods would delete an instance that it takes for one of its own.
+  // The pod catalog sync must not mistake a gateway instance for an injected pod's instance and delete it.
   assert.deepEqual(await new PodCatalog('consul').read(client), [])
 })
 

@@ -20,7 +20,10 @@ export interface GatewayService {
   /** The service kind in the catalog, e.g. `mesh-gateway`. */
   readonly kind: string
   readonly name: string
-  /** Whether the gateway's Envoy uses the faster statistics tags. Envoy reads the setting when its pod starts. */
+  /**
+   * Whether the gateway's Envoy extracts stats tags with the faster rules (see `FAST_STATS_TAGS_CONFIG`). Envoy reads
+   * the setting when its pod starts.
+   */
   readonly hasFastStatsTags?: boolean
 }
 
@@ -33,7 +36,10 @@ export interface GatewayInstance {
   readonly wan: HostPort
   readonly ready: boolean
   readonly locality?: NodeLocality | undefined
-  /** Set if the instance lets the pod's token act as the gateway (docs/decisions/0018-pod-identity.md). */
+  /**
+   * The pod's identity. If set, the registration authorizes the pod's ACL token to act as the gateway
+   * (docs/decisions/0018-pod-identity.md).
+   */
   readonly pod?: { readonly namespace: string; readonly name: string; readonly uid: string }
 }
 
@@ -81,7 +87,8 @@ export function edgeGatewayInstances(
   if (!isNamespaced) return instances
   return instances.map((instance) => {
     const { namespace = '', uid = '' } = pods.find(({ metadata }) => metadata.name === instance.id)?.metadata ?? {}
-    // A tenant can choose its pods' names. No other ID has a colon, so this one cannot replace another instance.
+    // Prefix the ID with `namespace:`, so that a tenant cannot overwrite another instance by choosing a pod name. No
+    // other kind of instance ID contains a colon.
     return { ...instance, id: `${namespace}:${instance.id}`, pod: { namespace, name: instance.id, uid } }
   })
 }

@@ -11,7 +11,7 @@ import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-info
 import { writeStatus } from './gateway-status-writer.ts'
 import type { ControllerSettings } from './settings.ts'
 
-/** How long the controller leaves out `supportedFeatures` after the API server has refused them. */
+/** How long the controller omits `status.supportedFeatures` after the API server has rejected the field. */
 const FEATURES_RETRY_MS = 10 * 60_000
 
 export class GatewayClasses {
@@ -32,7 +32,9 @@ export class GatewayClasses {
     this.#classes = informers.discover(GATEWAY_CLASSES)
   }
 
-  /** Whether this release serves a class. The chart's class counts even while it is missing. */
+  /**
+   * Whether this release manages a GatewayClass. True for the configured default class even if it does not exist yet.
+   */
   isOwn(name: string): boolean {
     const found = this.#classes.get(name)
     return found ? isOwnClass(found, this.#release) : name === this.#settings.className
@@ -43,13 +45,16 @@ export class GatewayClasses {
     return found !== undefined && otherReleaseOf(found, this.#release) !== undefined
   }
 
-  /** Why a class is not accepted. Its parameters may restrict access, but the Helm values replace those of the chart's. */
+  /**
+   * Returns why a GatewayClass is not accepted, if so. `parametersRef` is unsupported, and ignoring it could drop
+   * access restrictions. The release's default class is exempt, because the Helm values configure it.
+   */
   problemOf(name: string): string | undefined {
     if (name === this.#settings.className || this.#classes.get(name)?.spec.parametersRef === undefined) return undefined
     return `spec.parametersRef of GatewayClass "${name}" is not supported: use connectInject.apiGateway.managedGatewayClass`
   }
 
-  /** @returns the API server's refusals */
+  /** Writes the status of this release's GatewayClasses. @returns the errors for writes that the API server rejected */
   async updateStatus(): Promise<readonly Error[]> {
     const { api, clock } = this.#dependencies
     const refusals: Error[] = []
@@ -63,7 +68,7 @@ export class GatewayClasses {
       const write = (more: object) => writeStatus(api, GATEWAY_CLASSES, each, { conditions, ...more })
       const hasFeatures = clock.nowMs() - this.#featuresRefusedMs >= FEATURES_RETRY_MS
       if (hasFeatures && !(await write({ supportedFeatures: supportedFeatures(this.#settings) }))) continue
-      // The standard CRDs have the field only since Gateway API 1.4.
+      // Write the status without `supportedFeatures`, which the standard CRDs have only since Gateway API 1.4.
       const refusal = await write({})
       if (refusal) refusals.push(refusal)
       else if (hasFeatures) this.#featuresRefusedMs = clock.nowMs()

@@ -60,7 +60,10 @@ export class GatewayObjects {
     this.#ca = needsCa ? informers.watch({ resource: SECRETS, namespace, fieldSelector }) : undefined
   }
 
-  /** Keeps only the name of another owner's object, because the cache may hold those of the whole cluster. */
+  /**
+   * Trims cached objects to save memory, since the informers may be cluster-wide. Unrelated objects retain only their
+   * name, namespace and creation time.
+   */
   #trim(resource: Resource): (object: Service) => Service {
     return (object) => {
       const {
@@ -109,7 +112,9 @@ export class GatewayObjects {
     return service && !isWorkloadOf(this.#settings.release, service) ? service : undefined
   }
 
-  /** Names an object of another owner that has the name of a gateway's objects. */
+  /**
+   * Returns an error message if an unrelated Deployment, Service or ServiceAccount has the name that the gateway needs.
+   */
   clashOf({ objectName, namespace }: Placement): string | undefined {
     const clash = this.#kinds.find(({ cache }) => {
       const there = cache.get(objectName, namespace)
@@ -139,7 +144,7 @@ export class GatewayObjects {
   }
 
   /**
-   * Deletes the objects of all other gateways.
+   * Deletes the objects of all gateways that are not in `running`.
    *
    * @param known - the gateways that keep their Service, because deleting it would permanently lose its external address
    * @returns the failures

@@ -6,7 +6,7 @@ import type { KubeApi, KubeObject, Resource } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
 
-/** The conditions that the controller writes only while they apply. */
+/** Condition types that the controller removes from the status when they no longer apply. */
 const OPTIONAL_CONDITIONS = [FIELDS_SUPPORTED, 'InsecureFrontendValidationMode', 'Conflicted', 'OverlappingTLSConfig']
 
 type Fields = Readonly<Record<string, unknown>>
@@ -29,8 +29,7 @@ function hasConditions(before: readonly Condition[], wanted: readonly Condition[
 }
 
 /**
- * Applies a status unless the object has it.
- * @returns the API server's refusal, if any
+ * Writes an object's status if it has changed. @returns the error, if the API server rejected the write
  * @throws KUBE_UNREACHABLE
  */
 export async function writeStatus(

@@ -59,7 +59,9 @@ export class GatewayTasks {
     else this.#removeGatewayApiRecords()
   }
 
-  /** Sidecars would otherwise keep applying the routes of a release in which the Gateway API has been disabled. */
+  /**
+   * Deletes all Gateway and route records when the Gateway API is disabled, so that sidecars stop applying the routes.
+   */
   #removeGatewayApiRecords(): void {
     this.#apiGatewaysKnown.resolve()
     this.#tasks.start('Gateway API records', HOUR_MS, async () => {
@@ -240,7 +242,8 @@ export class GatewayTasks {
     const creation = start('the GatewayClass', () => defaultClass.reconcile())
     const statuses = start('the status of routes', () => gateways.updateRouteStatus())
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
-      // The primary lets no invited datacenter write these kinds. Its gateways need only the records.
+      // An invited datacenter may not write these config entry kinds in the primary. Its gateways are configured from
+      // the local Gateway API records alone.
       if (isInvited(this.#tasks.settings)) return
       await this.#apiGatewaysKnown.promise
       const { client, place } = await this.#tasks.entryWriter()

@@ -100,7 +100,7 @@ test('the controller asks only for the permitted Secrets, and follows one that i
   putSecret('early')
   const { plan } = await start()
   const served = async () => (await plan()).records[0]?.Certificates?.map(({ Name }) => Name)
-  // Even the first plan must not take a Secret that has not been read yet for a missing one.
+  // Even the first plan must not report a Secret as missing just because it has not been read yet.
   assert.deepEqual(await served(), ['shop/early'])
   putSecret('late')
   await eventually('the new Secret is served', async () =>

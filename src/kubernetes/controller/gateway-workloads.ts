@@ -48,9 +48,9 @@ export class GatewayWorkloads {
   readonly #configMaps: ReferencedObjects
   #plans: readonly GatewayPlan[] = []
   #orphans: readonly ListenerSet[] = []
-  /** The identities of the gateways whose configuration the servers have. */
+  /** Mesh service names of the gateways whose configuration is stored on the servers. */
   #published: ReadonlySet<string> = new Set()
-  /** Why the API server refused a gateway's objects in the last run, by identity. */
+  /** Why the API server rejected a gateway's objects in the last run, keyed by the gateway's mesh service name. */
   readonly #refusals = new Map<string, string>()
 
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
@@ -107,7 +107,7 @@ export class GatewayWorkloads {
    * entry of the same name that someone else wrote.
    *
    * @param ownEntries - the config entries that the controller has stored
-   * @param records - the identities of the gateways whose planned records are stored
+   * @param records - mesh service names of the gateways whose planned records are stored
    * @throws the first failure
    */
   async run(ownEntries: ReadonlySet<string>, records: ReadonlySet<string>): Promise<void> {
@@ -156,7 +156,10 @@ export class GatewayWorkloads {
     return new Set([...[...gateways].map((key) => `Gateway/${key}`), ...sets.map((set) => `ListenerSet/${keyOf(set)}`)])
   }
 
-  /** The ListenerSets without a Gateway that have a status from Hanse. The others may await another controller. */
+  /**
+   * Finds ListenerSets whose parent Gateway is missing. Includes only ListenerSets whose status Hanse has written
+   * before, since the rest may be meant for another controller.
+   */
   #findOrphans(): readonly ListenerSet[] {
     const gateways = new Set(this.#gateways.all.filter(stays).map(keyOf))
     return this.#listenerSets.all.filter((set) => {
@@ -183,7 +186,10 @@ export class GatewayWorkloads {
     return this.#plans.filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
   }
 
-  /** A gateway has a mesh identity, so a Gateway is only allowed in namespaces that may join the mesh. */
+  /**
+   * Returns why a Gateway is rejected, if so. A gateway has a mesh identity, so a Gateway is only allowed in namespaces
+   * that may join the mesh.
+   */
   #rejectionReason(gateway: Gateway, placement: Placement): string | undefined {
     const { name, namespace = '' } = gateway.metadata
     const { namespace: own, apiGateways, injection } = this.#settings
@@ -194,7 +200,8 @@ export class GatewayWorkloads {
     if (apiGateways.taken.includes(service)) return `the name "${service}" is already in use in the datacenter`
     const problem = this.#classes.problemOf(gateway.spec.gatewayClassName) ?? this.#objects.clashOf(placement)
     if (problem !== undefined || !isNamespaced) return problem
-    // A newer Service does not count, so that creating one cannot stop a gateway.
+    // A Service with the same name conflicts only if it is older, so that creating a Service cannot take a gateway
+    // down.
     const sameName = this.#objects.foreignService(shortened(name), namespace)
     if (sameName === undefined || byAge(gateway, sameName) < 0) return reservedNameReason(service, [])
     return `the identity "${service}" belongs to the older Service "${namespace}/${shortened(name)}": rename the Gateway`

@@ -22,7 +22,7 @@ export class KnownPrimary {
     if (this.#name !== '') this.#known.resolve()
   }
 
-  /** Returns the current name, once there is one. */
+  /** Returns the primary datacenter's name, waiting until it is known. */
   async name(): Promise<string> {
     await this.#known.promise
     return this.#name

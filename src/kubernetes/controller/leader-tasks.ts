@@ -37,7 +37,7 @@ export class LeaderTasks {
    */
   readonly localAclReady: Latch
   readonly globalAclReady: Latch
-  /** Undefined without zone-aware routing, because only then may the controller read nodes. */
+  /** Set only if zone-aware routing is enabled. Otherwise the controller has no RBAC permission to read Nodes. */
   readonly nodes: NodeLocalities | undefined
   readonly #all: Reconciler[] = []
   #onAccessLost: (() => void) | undefined
@@ -120,7 +120,10 @@ export class LeaderTasks {
     }
   }
 
-  /** Waits until config entries can be written, and returns the client and the datacenters for that. */
+  /**
+   * Waits until config entries can be written, then returns the client to use and the names of the local and primary
+   * datacenters.
+   */
   async entryWriter(): Promise<{ readonly client: HttpClient; readonly place: EntryDatacenters }> {
     await this.globalAclReady.promise
     const primaryDatacenter = await this.primary.name()

@@ -56,7 +56,10 @@ async function secondariesWithAuthMethod(client: HttpClient): Promise<readonly s
   )
 }
 
-/** Deletes the auth method of each converted or removed secondary, and with it the global tokens that it has issued. */
+/**
+ * Deletes the auth method of each secondary that has been removed from the federation or has switched to an invitation.
+ * This also deletes the global tokens that the method issued.
+ */
 export async function deleteObsoleteAuthMethods(client: HttpClient): Promise<void> {
   const obsolete = await readDatacentersWithoutGlobalTokens(client)
   if (obsolete.length === 0) return

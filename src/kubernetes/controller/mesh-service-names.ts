@@ -1,6 +1,6 @@
 /**
- * Finds out which route backends without a Kubernetes Service are services of the mesh: on machines, or defined by a
- * config entry that leads to another service or datacenter. Only the routes' statuses depend on the answer.
+ * Checks whether a route backend that has no Kubernetes Service exists in the mesh anyway: as a service on VMs, or as a
+ * config entry that redirects to another service or datacenter. The result affects only route status.
  */
 import { foldCase } from '#base'
 import { type HttpClient, listOf, SERVICES } from '#client'
@@ -12,10 +12,10 @@ const NAMED_ENTRIES = listOf(struct('NamedEntry', { Name: string }))
 export class MeshServiceNames {
   #answers: ReadonlyMap<string, boolean> = new Map()
 
-  /** Undefined for a name that the last read() did not ask about. */
+  /** Whether a mesh service has this name; undefined if the last read() did not look the name up. */
   readonly has = (name: string): boolean | undefined => this.#answers.get(name)
 
-  /** @returns whether an answer is new or has changed */
+  /** Looks the names up on the servers. @returns whether any result is new or has changed */
   async read(client: HttpClient, names: readonly string[]): Promise<boolean> {
     const known = names.length === 0 ? undefined : await readNames(client)
     const before = this.#answers

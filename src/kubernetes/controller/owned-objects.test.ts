@@ -163,7 +163,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     'servers of an earlier release get the entries, and other routes wait for the upgrade',
     async () => {
       gateways = new ApiGateways(settings, dependencies, () => {})
-      // Such a server does not know the path of the records.
+      // An older server has no HTTP endpoint for Gateway API records.
       const get = client.getAllowingNotFound.bind(client)
       const old = context.mock.method(client, 'getAllowingNotFound', () => get('/v1/internal/unknown'))
       assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue'], 'the servers have not been asked yet')

@@ -118,7 +118,7 @@ function accessProblems(
 /**
  * Validates the federation secret, and checks that the primary trusts the CA in that secret.
  *
- * @param isCaLocal - whether the servers use another CA between datacenters, as they do after a rotation
+ * @param isCaLocal - whether the secret's CA is now used only within this datacenter, as happens after a CA rotation
  * @throws SECRET_*, FEDERATION_SECRET_WRONG
  */
 export async function checkReceivedSecret(

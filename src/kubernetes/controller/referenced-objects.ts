@@ -1,23 +1,26 @@
 /**
- * Watches the Secrets or ConfigMaps that other objects refer to, each by its name, so that the controller never
- * receives the cluster's other ones.
+ * Watches the Secrets or ConfigMaps that other objects refer to. Each has its own watch, selected by name, so that the
+ * controller never receives unrelated Secrets or ConfigMaps.
  */
 import { isNamespaceName } from '#mesh'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 
-/** Each watch holds a connection to the API server. */
+/** Maximum number of watched objects. The number is limited because each watch holds a connection to the API server. */
 export const REFERENCED_OBJECT_LIMITS = { perNamespace: 500, total: 2_500 } as const
-/** In characters. The CA bundles of operating systems are smaller. */
+/** Maximum length of a cached value, in characters. Large enough for an operating system's CA bundle. */
 const MAX_VALUE_LENGTH = 384 * 1024
-/** Any other name could change the field selector. */
+/** A valid object name. Names are checked because they are inserted into a field selector. */
 const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/
 
 export interface DataObject extends KubeObject {
   readonly data?: Readonly<Record<string, string>>
 }
 
-/** Returns an object, or a sentence that says why there is none. An unchanged object keeps its identity. */
+/**
+ * Returns a Secret or ConfigMap, or an error message if it is unavailable. The same instance is returned until the
+ * object changes, so it can serve as a cache key.
+ */
 export type DataLookup = (namespace: string, name: string) => DataObject | string
 
 export interface ReferencedObjectsOptions {
@@ -48,7 +51,10 @@ export class ReferencedObjects {
     this.#dependencies = dependencies
   }
 
-  /** Starts to watch the object if necessary. The result is valid only if the next settle() returns true. */
+  /**
+   * Looks up an object, starting a watch for it if necessary. The result is valid only if the next settle() returns
+   * true.
+   */
   readonly get: DataLookup = (namespace, name) => {
     const { resource, namespace: only = namespace } = this.#options
     const key = `${namespace}/${name}`
@@ -67,8 +73,8 @@ export class ReferencedObjects {
   }
 
   /**
-   * Ends one round of lookups. If all of their objects were known, stops the watches that the round did not use.
-   * Otherwise waits for the new objects, and the caller must repeat the round.
+   * Completes a round of get() calls. If the round started new watches, waits for them to sync, and the caller must
+   * then repeat the round. Otherwise, stops the watches that the round did not use.
    *
    * @returns whether the results of the round are valid
    */

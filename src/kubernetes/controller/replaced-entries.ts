@@ -1,5 +1,5 @@
 /**
- * Decides when the flat config entry of a service that has moved to its qualified name can be deleted.
+ * Decides when a config entry with a flat service name can be deleted, after a migration to qualified names.
  */
 import { type HttpClient, instancesOf, listOf } from '#client'
 import { string } from '#codec'
@@ -29,7 +29,8 @@ export async function flatNameUse(
     if (instances.length > 0) unqualifiedIn ??= dc
   }
   if (unqualifiedIn === undefined) return undefined
-  // Unless the new name has instances, the resource was meant for the service on machines or in `default`.
+  // Only services on VMs or in `default` still use the flat name. If the new name has no instances, the custom resource
+  // was meant for such a service, so the old entry must stay.
   for (const dc of datacenters) {
     for (const each of replacements) {
       if ((await client.get(instancesOf(each), { query: { dc } })).length > 0) return undefined

@@ -13,8 +13,9 @@ import type { ControllerSettings } from './settings.ts'
 import { readRotatedReplicationToken, readSecretsStatus } from './trust-api.ts'
 
 /**
- * Creates the token from its Secret. Once the federation has had a rotation, which every eviction starts too, an unknown
- * token may have been revoked on purpose. It is then replaced, and never created again.
+ * Creates the replication token with the SecretID from its Secret, if the token does not exist on the servers. After a
+ * credential rotation (evicting a datacenter also starts one), a missing token may have been revoked on purpose. In
+ * that case the Secret gets a new token, and the old token is not recreated.
  *
  * @param client - a client with the management token
  * @throws REPLICATION_TOKEN_REVOKED
@@ -28,7 +29,7 @@ export async function reconcileReplicationToken(
   const held = secrets.required(key)
   await reconcilePolicy(client, REPLICATION_POLICY)
   if (await isKnownToken(client, held)) return
-  // Read second, so that this includes whatever has deleted the token.
+  // Read the rotation status after the token lookup, so that it includes any rotation that deleted the token.
   const status = await readSecretsStatus(client)
   if (!status?.Rotation) return await createToken(client, held, REPLICATION_POLICY)
   // During a rotation, rotated-secrets.ts updates the Secret.

@@ -7,7 +7,7 @@ import { type DesiredEntries, desiredEntries } from '../definitions/desired-entr
 import type { Naming } from '../definitions/naming.ts'
 import { hasFinalizer } from './entry-claims.ts'
 
-/** The Kubernetes API server truncates a long list of warnings anyway. */
+/** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
 const MAX_WARNINGS = 10
 
 /**
@@ -39,7 +39,8 @@ export function reviewCustomResource(
   const [next] = entries
   // An earlier Hanse version may have accepted and synced a spec that this version rejects.
   const wasWritten = before && old && (old.entry !== undefined || hasFinalizer(before))
-  // With flat names, only its name ties an entry to its resource. After a rename, the old entry would stay in effect.
+  // Reject a rename in flat mode. There, an entry is matched to its resource by name alone, so the old entry would be
+  // orphaned and stay in effect.
   if (naming.mode === 'flat' && wasWritten && old.name !== next?.name) {
     return rejected(
       `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,

@@ -1,8 +1,9 @@
 /**
- * Keeps the release's Secrets in step with `hanse federation rotate`, so that every pod can restart afterwards.
+ * Updates the Helm release's Secrets during `hanse federation rotate`, so that every pod can restart afterwards.
  *
- * The rotation withdraws no old key or token until the controller has acknowledged the step
- * (federation/trust/kubernetes/secrets-check.ts). Secrets that the Helm values name are written only during a rotation.
+ * The rotation revokes an old key or token only after the controller has acknowledged the step
+ * (federation/trust/kubernetes/secrets-check.ts). User-provided Secrets (those referenced in the Helm values) are
+ * written only during a rotation.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
@@ -18,7 +19,10 @@ import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from 
 import { readRotatedReplicationToken, readSecretsStatus, SECRETS_STATUS } from './trust-api.ts'
 
 const USER_WAIT_MINUTES = 10
-/** A value that is lost this often is being reverted, for example by a GitOps tool. */
+/**
+ * Maximum number of times to write the same value to a Secret. If the value still does not stick, something such as a
+ * GitOps tool is reverting it, and the user must update the Secret.
+ */
 const MAX_WRITES = 2
 const MAX_NAME_LENGTH = 100
 
@@ -53,7 +57,7 @@ export class RotatedSecrets {
   readonly #writes = new Map<string, number>()
   /** When each user-managed Secret was first found stale during this rotation. */
   readonly #staleSinceMs = new Map<string, number>()
-  /** A new management token, until its Secret shows it. */
+  /** The newly created management token, remembered so that no second token is created before the Secret is updated. */
   #replacement: string | undefined
 
   constructor(settings: ControllerSettings, dependencies: RotatedSecretsDependencies) {
@@ -75,7 +79,7 @@ export class RotatedSecrets {
     const { Step, Rotation, Check } = status
     const report = (body: SecretsCheck) => component().expect('PUT', SECRETS_STATUS.path, { body })
     if (Step === '' || Rotation === null) {
-      // From the first check on, rotations wait for this controller.
+      // Send an initial report even without a rotation. It makes future rotations wait for this controller.
       if (Check === null) await report({ Step, StaleSecrets: [] })
       return false
     }
@@ -122,12 +126,14 @@ export class RotatedSecrets {
     if (names.gossipKey.secretName !== '') {
       stale.push(...(await this.#set(names.gossipKey, await gossipKeyForSecret(settings, client))))
     }
-    // The federation secret is derived from the other Secrets, and with the management token.
+    // Postpone the federation secret: building it requires the other Secrets' new values and a valid management token.
     if (isRevoked || stale.some(({ needsUser }) => !needsUser)) return stale
     return [...stale, ...(await this.#writeFederationSecret(names.federation))]
   }
 
-  /** Creates a management token in place of the revoked one. The secret is always new, because the old one is stolen. */
+  /**
+   * Creates a management token in place of the revoked one. The SecretID is never reused, because it was compromised.
+   */
   async #replaceManagementToken(client: HttpClient): Promise<readonly StaleSecret[]> {
     const { secrets, isPrimary, random } = this.#dependencies
     const key = managementTokenKey(this.#settings)
@@ -145,7 +151,10 @@ export class RotatedSecrets {
     return await this.#set(key, this.#replacement)
   }
 
-  /** @param value - undefined if the servers have no such value */
+  /**
+   * Updates one Secret key, and returns the Secret if it was stale.
+   * @param value - undefined if the servers have no such value
+   */
   async #set(key: SecretKey, value: string | undefined): Promise<readonly StaleSecret[]> {
     const { secrets, log } = this.#dependencies
     const { secretName: name, secretKey } = key

@@ -120,7 +120,10 @@ export class Secrets {
     else await this.#api.replace<Secret>(SECRETS, { ...there, data }, this.#writer)
   }
 
-  /** Whether update() may change a Secret. If another object owns the Secret, its controller would revert a change. */
+  /**
+   * Whether update() may change a Secret. A Secret with `ownerReferences` is excluded, because the owner's controller
+   * would revert the change.
+   */
   canUpdate(name: string): boolean {
     const there = this.get(name)
     return there !== undefined && !there.immutable && !there.metadata.ownerReferences?.length && !this.#isForeign(there)
@@ -129,7 +132,7 @@ export class Secrets {
   /**
    * Changes one key of an existing Secret, and keeps the others.
    *
-   * @param isGenerated - false for a Secret that the Helm values name. Such a Secret is written with another field
+   * @param isGenerated - false for a user-provided Secret. Such a Secret is written with another field
    *   manager, so that it is not deleted with the release.
    * @returns false if the Secret has changed since it was read
    * @throws SECRET_NOT_OWNED

@@ -59,7 +59,10 @@ export type ServerCredentials =
   | 'recovery'
   | 'nobody'
 
-/** Credentials with their Secrets read. `loginIn` is the datacenter that issues a global token. */
+/**
+ * `ServerCredentials` with Secret references resolved to tokens. `loginIn` is the datacenter that issues a global
+ * token.
+ */
 type Identity = { readonly token: string } | { readonly loginIn: string } | 'local' | 'recovery' | 'nobody'
 
 const LOGOUT_TIMEOUT_MS = 2_000
@@ -129,7 +132,7 @@ export class ServerClients {
   #identityOf(credentials: ServerCredentials): Identity {
     if (typeof credentials === 'string') return credentials
     if ('tokenIn' in credentials) return { token: this.#secrets.required(credentials.tokenIn) }
-    // The servers of an invited datacenter write in the primary on behalf of their local tokens.
+    // A local token is enough in an invited datacenter, whose servers write to the primary on the caller's behalf.
     if (credentials.writingIn === this.#settings.datacenter || isInvited(this.#settings)) return 'local'
     if (isSecondary(this.#settings)) return { loginIn: credentials.writingIn }
     // A former primary has no auth method in the new primary, but its bootstrap token is global.

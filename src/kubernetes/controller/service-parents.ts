@@ -1,6 +1,6 @@
 /**
- * What the controller must know about the parents of mesh routes besides their Kubernetes objects: their records, and
- * the config entries that take precedence over their routes.
+ * Tracks mesh state for the Services that routes use as a `parentRef` (GAMMA): each Service's KubernetesService
+ * records, and any config entry that takes precedence over the Service's routes.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
@@ -20,19 +20,21 @@ const summaryOf = (records: readonly KubernetesService[]) =>
 
 export class ServiceParents {
   #recordsOf: RecordLookup = () => []
-  /** The parents in the last plan: their records by key, and their mesh services. */
+  /** Records of the last plan's parent Services, by `namespace/name`. `#services` holds their mesh service names. */
   #records = new Map<string, ReturnType<typeof summaryOf>>()
   #services = new Set<string>()
-  /** The kind of the overriding entry, or '', for each case-folded service that readEntries() last ran for. */
+  /**
+   * Maps a case-folded service name to the kind of config entry that overrides its routes, or to '' if there is none.
+   */
   #entries: ReadonlyMap<string, string> = new Map()
 
-  /** @returns whether the records of a parent have changed since the last plan */
+  /** Sets the record lookup. @returns whether the records of a parent have changed since the last plan */
   setRecords(recordsOf: RecordLookup): boolean {
     this.#recordsOf = recordsOf
     return [...this.#records].some(([key, before]) => !isDeepStrictEqual(summaryOf(recordsOf(key)), before))
   }
 
-  /** Starts a plan. */
+  /** Returns the function that attaches routes to parent Services in a new plan, and tracks which Services it uses. */
   attacher(objects: Omit<ServiceParentObjects, 'recordsOf' | 'overridingKindOf'>) {
     this.#records = new Map()
     this.#services = new Set()
@@ -50,12 +52,12 @@ export class ServiceParents {
     })
   }
 
-  /** Whether the last plan has a parent that readEntries() has not run for. */
+  /** Whether the last plan has a parent Service whose config entries have not been read yet. */
   get hasNewParents(): boolean {
     return [...this.#services].some((service) => !this.#entries.has(service))
   }
 
-  /** @returns whether the entries of a parent have changed, or were not known before */
+  /** Reads the parent Services' config entries from the servers. @returns whether any result is new or has changed */
   async readEntries(client: HttpClient): Promise<boolean> {
     const services = this.#services
     const lists = await Promise.all(

@@ -46,7 +46,7 @@ export const ControllerSettings = struct('ControllerSettings', {
    * or learns the name from its invitation. A promotion does not change it: see `LeaderTasks.primary`.
    */
   primaryDatacenter: string,
-  /** The invitation with which this datacenter joins. */
+  /** The Secret key that holds this datacenter's invitation to the federation. */
   invitation: SecretKey,
   /** Whether custom resources are synced to config entries. */
   customResources: bool,
@@ -156,5 +156,8 @@ export function isSecondary(settings: ControllerSettings): boolean {
   return isInvited(settings) || (primaryDatacenter !== '' && primaryDatacenter !== datacenter)
 }
 
-/** Whether the release has what federation requires. The settings do not say whether federation is enabled. */
+/**
+ * Whether the release meets the prerequisites for federation: TLS and mesh gateways. Used as an approximation, because
+ * the controller settings do not include `global.federation.enabled`.
+ */
 export const mayFederate = ({ tls, meshGateway }: ControllerSettings): boolean => tls.enabled && meshGateway.enabled

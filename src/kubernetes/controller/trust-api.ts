@@ -1,5 +1,6 @@
 /**
- * Reads the state of federation trust from the servers. During an upgrade, the servers may not have these routes yet.
+ * Reads the state of federation trust from the servers. During an upgrade, the servers may not have these HTTP
+ * endpoints yet.
  */
 import { HanseError } from '#base'
 import type { ApiResource, HttpClient } from '#client'
@@ -47,11 +48,17 @@ export async function readRotatedReplicationToken(client: HttpClient): Promise<s
   return (await readIfSupported(client, REPLICATION_TOKEN))?.SecretID || undefined
 }
 
-/** Returns the trusted server CAs, the active one first, and the active one's key if the primary's store has it. */
+/**
+ * Returns the trusted server CA certificates, active CA first. Includes the active CA's private key if the primary
+ * stores that key.
+ */
 export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined> =>
   readIfSupported(client, { path: '/v1/federation/server-ca', kind: ServerCAs })
 
-/** Whether the primary has a server CA of its own, so that a member's `tls` CA may count only inside that member. */
+/**
+ * Whether the federation has a server CA that did not come from the servers' `tls` configuration, e.g. after a
+ * rotation. If so, a datacenter's configured CA may be trusted only within that datacenter.
+ */
 export const hasIssuedServerCA = (members: Members | undefined): boolean =>
   members?.ServerCAs.some(({ Source }) => Source !== 'tls') === true
 

@@ -1,17 +1,21 @@
 /**
- * The controller's reconcile tasks for federation trust: it follows a promotion, and takes part in rotations.
+ * The controller's reconcile tasks for federation trust: detecting that another datacenter was promoted to primary, and
+ * updating Secrets during credential rotations.
  */
 import { sleep } from '#base'
 import type { LeaderTasks } from './leader-tasks.ts'
 import { RotatedSecrets } from './rotated-secrets.ts'
 import { mayFederate } from './settings.ts'
 
-/** The servers send no notification of a promotion or a rotation. */
+/** Poll interval. Polling is needed because the servers send no notification of a promotion or a rotation. */
 const POLL_MS = 5_000
-/** Each step of a rotation may be waiting for the controller. */
+/** A shorter poll interval during a rotation, because each step may be waiting for the controller. */
 const ROTATION_POLL_MS = 500
 
-/** @param writeFederationSecret - brings the federation secret up to date, if the release has one */
+/**
+ * Starts the tasks that track the primary and update rotated Secrets.
+ * @param writeFederationSecret - brings the federation secret up to date, if the release has one
+ */
 export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () => Promise<void>): void {
   const { settings, servers, dependencies } = tasks
   if (!mayFederate(settings)) return
@@ -30,7 +34,8 @@ export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () =>
   })
   let isAclReady = false
   const task = tasks.start('Secrets during a rotation', POLL_MS, async (signal) => {
-    // The ACL setup fails until this task has replaced a revoked management token, so a login must be enough.
+    // Run as soon as login works. Waiting for ACL setup could deadlock: if the management token has been revoked, the
+    // setup fails until this task replaces the token.
     if (!isAclReady && !(await tasks.canLogIn())) return
     if (!(await rotated.reconcile())) return
     await sleep(dependencies.clock, ROTATION_POLL_MS, signal)

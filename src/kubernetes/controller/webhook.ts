@@ -55,7 +55,7 @@ export type WorkloadAdmission = (workload: Workload, namespace: string) => Promi
 interface WebhookOptions {
   readonly port: number
   readonly datacenter: string
-  /** Flat by default. */
+  /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: Naming
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */

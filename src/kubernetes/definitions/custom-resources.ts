@@ -90,7 +90,10 @@ export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata,
   return isNamed ? String(destination.name) : metadata.name
 }
 
-/** The servers read the default protocol only from `config.protocol`, which takes precedence if both are set. */
+/**
+ * Moves `spec.protocol` of a ProxyDefaults to `config.protocol`, the only field that the servers read. If both are set,
+ * `config.protocol` wins.
+ */
 function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['spec']>): object {
   const config = rest['config'] ?? {}
   return protocol && typeof config === 'object' ? { ...rest, config: { protocol, ...config } } : rest
@@ -100,7 +103,7 @@ function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['s
  * Converts an object to a validated config entry.
  *
  * @param datacenter - the datacenter of the object's cluster
- * @param name - the entry's name, if it is not the name that the object gives
+ * @param name - overrides the entry name that is derived from the object
  * @throws HanseError ENTRY_DECODE, ENTRY_INVALID, PLACE_MISSING naming the field
  */
 export function entryOf(

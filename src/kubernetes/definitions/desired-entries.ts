@@ -1,6 +1,7 @@
 /**
- * Computes the config entries that a custom resource stands for: one with flat or qualified names, or both during a
- * migration. The controller and the validating webhook share this, so they apply the same rules. No I/O.
+ * Computes the config entries for a custom resource. Normally there is a single entry. During a name migration there
+ * can be two: one with flat service names and one with namespace-qualified names. The controller and the validating
+ * webhook share this module, so they apply the same rules. No I/O.
  */
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
@@ -25,7 +26,10 @@ import {
   type Spec,
 } from './service-references.ts'
 
-/** Meta key with the `namespace/name` of an entry's resource. With flat names, the entry's name identifies it. */
+/**
+ * Meta key with the `namespace/name` of the custom resource that wrote an entry. Not set in flat mode, where the
+ * resource is found by the entry's name.
+ */
 export const RESOURCE_META = 'hanse/kubernetes-resource'
 
 export const resourceKey = ({ object }: Pick<CustomResource, 'object'>): string =>
@@ -47,7 +51,7 @@ export interface DesiredEntries {
   readonly warnings: readonly string[]
 }
 
-/** One form of a resource. It has no name if the resource may not write it. */
+/** The flat or the qualified variant of a resource's entry. `name` is unset if the resource may not write the entry. */
 interface Form {
   readonly name?: string
   readonly entry?: ConfigEntry
@@ -101,7 +105,8 @@ function bothForms(flat: Form, qualified: Form, { mode }: Naming, warnings: read
   const [inUse, other] = mode === 'prepare' ? [flat, qualified] : [qualified, flat]
   const isOneEntry = qualified.name !== undefined && foldCase(qualified.name) === foldCase(flat.name ?? '')
   return {
-    // The flat entry is the older one. The servers reject a new destination address in it once a newer entry has that.
+    // Write the flat entry first. It is the older entry, and the servers reject adding a destination address to it once
+    // a newer entry has the same address.
     entries: isOneEntry
       ? desired(inUse.entry ? inUse : other)
       : [...desired(flat, mode === 'switch'), ...desired(qualified)],
@@ -126,7 +131,10 @@ const qualifiedSpec = (resource: CustomResource, naming: Naming): Spec =>
     reference.renamed(qualifiedReference(reference, resource, naming)),
   ])
 
-/** A flat name cannot express "all of namespace X". Dropping the namespace would extend the rule to all services. */
+/**
+ * Whether a reference can be written with a flat name. "All services of namespace X" cannot, because dropping the
+ * namespace would extend the rule to all services.
+ */
 const hasFlatForm = ({ name, namespace }: Pick<ServiceReference, 'name' | 'namespace'>): boolean =>
   name !== '*' || ['', '*', DEFAULT_NAMESPACE].includes(namespace)
 
@@ -139,19 +147,21 @@ function migrationSpec(resource: CustomResource, naming: Naming, form: 'flat' | 
     try {
       names.push(qualifiedReference(reference, resource, naming))
     } catch (error) {
-      // The qualified form reports the problem, and the flat entry keeps working.
+      // Ignore the error for the flat entry, so that it keeps working. Building the qualified entry reports the error.
       if (form === 'qualified' || names.length === 0) throw error
     }
     const distinct = [...new Set(names)]
     if (entryKind !== 'service-intentions' || distinct.length === 1) return distinct.map(reference.renamed)
-    // Sidecars close no connections when an alias is added or removed. The alias is the name that callers do not use.
+    // Mark the name that callers do not use in this migration step as an alias, so that sidecars do not close
+    // connections when that intention source is added or removed.
     const alias = distinct[naming.mode === 'prepare' ? 1 : 0]
     return distinct.map((name) => ({
       ...reference.renamed(name),
       ...(name === alias ? { description: ALIAS_SOURCE_DESCRIPTION } : {}),
     }))
   }
-  // Callers of both kinds reach the same destinations and terminating gateways, so these entries list both names.
+  // Callers with flat names and callers with qualified names reach the same destinations and terminating gateways, so
+  // these entries list both names.
   if (entryKind === 'service-intentions' || entryKind === 'terminating-gateway') {
     const both = rewriteReferences(entryKind, spec, bothNames)
     const key = entryKind === 'service-intentions' ? 'sources' : 'services'
@@ -161,7 +171,7 @@ function migrationSpec(resource: CustomResource, naming: Naming, form: 'flat' | 
   return entryKind === 'ingress-gateway' ? ingressSpecWithFlatHosts(resource, naming) : qualifiedSpec(resource, naming)
 }
 
-/** Services of several namespaces can share a flat name. The most restrictive of their rules then applies to it. */
+/** Deduplicates rules by name, keeping the most restrictive. Services in different namespaces can share a flat name. */
 function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
   const strictness = ({ action, permissions }: Spec) => (action === 'deny' ? 2 : Array.isArray(permissions) ? 1 : 0)
   const kept = new Map<unknown, unknown>()
@@ -174,7 +184,10 @@ function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
   return [...kept.values()]
 }
 
-/** A service's default host changes with its name. Clients may use either until the migration ends. */
+/**
+ * Qualifies the service names of an ingress gateway. The default host, `<service>.ingress.*`, changes with the name, so
+ * both the old and the new host are listed until the migration ends.
+ */
 function ingressSpecWithFlatHosts(resource: CustomResource, naming: Naming): Spec {
   const spec = resource.object.spec ?? {}
   const listeners: readonly unknown[] = Array.isArray(spec['listeners']) ? spec['listeners'] : []

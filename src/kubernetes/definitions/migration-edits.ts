@@ -32,14 +32,14 @@ export interface MigrationObjects {
 export interface MigrationEdit {
   /** The object, such as `ServiceIntentions shop/api`. */
   readonly object: string
-  /** `warning` if the location of a service is unknown, so the object may be correct. */
+  /** `warning` if a service's namespace is unknown, so the object may be correct. */
   readonly level: 'problem' | 'warning'
   /** What changes, and the fix. */
   readonly text: string
 }
 
 type Finding = Omit<MigrationEdit, 'object'>
-/** Returns the namespaces that a flat name's service moves to; empty if they are unknown. */
+/** Returns the namespaces that a service will be in once its flat name is qualified; empty if they are unknown. */
 type Locate = (name: string) => readonly string[]
 
 const problem = (text: string): readonly Finding[] => [{ level: 'problem', text }]

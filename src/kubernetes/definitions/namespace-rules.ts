@@ -1,6 +1,6 @@
 /**
- * The rules for custom resources with namespaces: which entry a resource may write, and which services its references
- * denote. No I/O.
+ * The rules for custom resources when Consul namespaces are enabled: which entry a resource may write, and which
+ * services its references denote. No I/O.
  */
 import type { ConfigEntry } from '#codec'
 import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, namespaceWildcard } from '#mesh'
@@ -31,7 +31,7 @@ export const namespaceOf = ({ metadata }: Pick<CustomObject, 'metadata'>): strin
 
 const violation = (problem: string, fix: string) => kubernetesError('NAMESPACE_RULE', { problem, fix })
 
-/** The service that a resource configures, as the resource spells it. */
+/** The service that a resource configures, with its name and namespace exactly as written in the resource. */
 export function subjectOf({ kind, object }: CustomResource): Pick<ServiceReference, 'field' | 'name' | 'namespace'> {
   const destination = object.spec?.['destination']
   const name = entryNameOf(kind, object)
@@ -40,7 +40,10 @@ export function subjectOf({ kind, object }: CustomResource): Pick<ServiceReferen
   return { field, name, namespace }
 }
 
-/** The namespace of a reference that names none: the resource's own, or the destination's for an intention source. */
+/**
+ * The default namespace for service references that omit `namespace`. This is the resource's namespace, except that an
+ * intention source defaults to the destination's namespace.
+ */
 export const impliedNamespace = (resource: CustomResource): string =>
   subjectOf(resource).namespace.toLowerCase() || namespaceOf(resource.object)
 

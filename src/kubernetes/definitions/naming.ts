@@ -28,6 +28,9 @@ export function namingOf({ injection, namespace, meshGateway, gateways }: Contro
 export const isReservedName = (name: string, { reservedNames }: Naming): boolean =>
   reservedNames.includes(foldCase(name))
 
-/** Returns a service's qualified name. The chart's gateways run in the release's namespace, but keep their names. */
+/**
+ * Returns a service's qualified name. The chart's gateways run in the release's namespace, but their names stay
+ * unqualified.
+ */
 export const meshServiceName = (namespace: string, name: string, naming: Naming): string =>
   namespace === naming.releaseNamespace && isReservedName(name, naming) ? name : qualifiedName(namespace, name)

@@ -13,7 +13,7 @@ export interface ServiceReference {
   readonly field: string
   /** Empty if the object refers to the resource's own service. */
   readonly name: string
-  /** Empty if it is not set. */
+  /** The service's namespace; empty if the reference omits it. */
   readonly namespace: string
   /** The object's other fields. */
   readonly rest: Spec
@@ -28,7 +28,10 @@ const EXTENSION_TARGETS = [
   'patches.resourceFilter.services',
 ].map((path) => `envoyExtensions.arguments.${path}.name`)
 
-/** The paths of the fields that hold a service name. Lists are implicit, and `*` is any map key. */
+/**
+ * The paths of the fields that hold a service name. A path through a list applies to every item; `*` matches any map
+ * key.
+ */
 const REFERENCE_PATHS: Partial<Record<ConfigEntry['Kind'], readonly string[]>> = {
   'proxy-defaults': EXTENSION_TARGETS,
   'service-defaults': ['upstreamConfig.overrides.name', ...EXTENSION_TARGETS],
@@ -44,7 +47,10 @@ const REFERENCE_PATHS: Partial<Record<ConfigEntry['Kind'], readonly string[]>> =
 export const isSpec = (value: unknown): value is Spec =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** Compares keys as the entry decoder does. The CRDs do not fix the spelling of keys in extension arguments. */
+/**
+ * Compares keys like the config entry decoder, ignoring case and underscores. Envoy extension arguments are free-form
+ * in the CRDs, so their keys can have any such spelling.
+ */
 const isKey = (key: string, wanted: string): boolean =>
   wanted === '*' || key.replaceAll('_', '').toLowerCase() === wanted.toLowerCase()
 

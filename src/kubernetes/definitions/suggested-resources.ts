@@ -21,7 +21,7 @@ import { impliedNamespace, isIntentions, namespaceOf, qualifiedReference } from 
 import { isReservedName, type Naming } from './naming.ts'
 import { isSpec, referenceIn, type Spec } from './service-references.ts'
 
-/** What the Kubernetes API adds to the servers' knowledge. */
+/** A cluster's ServiceIntentions resources and naming mode, as read from the Kubernetes API. */
 export interface ClusterIntentions {
   readonly naming: Naming
   /** All ServiceIntentions resources. */
@@ -54,7 +54,7 @@ const COMPUTED = /^(?:Legacy.*|Precedence|Type)$/
 export const managingDatacenter = (entry: ServiceIntentions | undefined, local: string): string | undefined =>
   entry?.Meta?.[SOURCE_META] === KUBERNETES_SOURCE ? (entry.Meta[DATACENTER_META] ?? local) : undefined
 
-/** Respells the keys of an entry's JSON as the CRD does. Intentions have no maps, so every key is a field. */
+/** Converts the keys of an entry's JSON to the CRD's camelCase. Intentions have no maps, so every key is a field. */
 function inSpecCase(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inSpecCase)
   if (!isSpec(value)) return value
@@ -63,7 +63,8 @@ function inSpecCase(value: unknown): unknown {
 }
 
 /**
- * Without the Kubernetes API, the mode is inferred. A cluster that shows no sign of qualified names gets whole names in
+ * Whether the cluster uses namespace-qualified service names. Without access to the Kubernetes API, this is inferred
+ * from the servers' data, and defaults to false. The default is safe: the output then uses full mesh service names in
  * the `default` namespace, which mean the same in both modes.
  *
  * @throws NAMES_MIGRATING
@@ -81,7 +82,7 @@ function usesQualifiedNames({ known, entries, services, datacenter }: TargetClus
   )
 }
 
-/** Returns text that is equal for two entries if they give the same sources the same action and number of permissions. */
+/** Returns a fingerprint for comparing entries. It covers each source's identity, action and number of permissions. */
 const rulesOf = (entry: ServiceIntentions | undefined): string =>
   (entry?.Sources ?? [])
     .flatMap((each) =>
@@ -102,7 +103,7 @@ class ResourceWriter {
   readonly #taken: Set<string>
   /** The entries that this cluster's resources manage. */
   readonly #ownEntries: readonly ServiceIntentions[]
-  /** With flat names, an entry does not record its resource. */
+  /** Whether some entry lacks the Meta key that identifies its custom resource, as is the case with flat names. */
   readonly #hasUnnamedResources: boolean
 
   constructor(cluster: TargetCluster) {
@@ -123,7 +124,10 @@ class ResourceWriter {
     ])
   }
 
-  /** Returns no resource if the change must be made in another cluster. */
+  /**
+   * Builds the ServiceIntentions resource for a suggested entry. Returns an empty list if the change must be made in
+   * another cluster.
+   */
   resourcesFor(suggested: SuggestedEntry): CustomObject[] {
     const { before, entry } = suggested
     const { datacenter, known } = this.#cluster
@@ -159,7 +163,10 @@ class ResourceWriter {
     return [resourceOf({ ...place, ...adoption }, this.#specOf(entry, place.namespace))]
   }
 
-  /** A token that may write an entry can set its Meta, so a resource that another entry also names is not trusted. */
+  /**
+   * Returns the `namespace/name` of the entry's resource, from the entry's Meta. Anyone who can write an entry can
+   * forge its Meta, so the value is ignored if several entries claim the same resource.
+   */
   #recordedKey(entry: ServiceIntentions | undefined): string | undefined {
     const key = entry?.Meta?.[RESOURCE_META]
     if (key === undefined || !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(key)) return undefined
@@ -175,13 +182,13 @@ class ResourceWriter {
     const { known, releaseNamespace } = this.#cluster
     // In the release's namespace, the name of one of the chart's gateways would denote that gateway.
     const mayBeGateway = split.namespace === releaseNamespace && (!known || isReservedName(split.name, known.naming))
-    // The controller lowers the case of a namespace, and a certificate has the name as it was registered.
+    // Split the name only if it round-trips: the controller lower-cases namespaces, but certificates preserve case.
     return !mayBeGateway && qualifiedName(split.namespace.toLowerCase(), split.name) === qualified
       ? split
       : { name: qualified, namespace: DEFAULT_NAMESPACE }
   }
 
-  /** @param implied - the namespace that the source has if it names none */
+  /** @param implied - the default namespace for a source that omits `namespace` */
   #sourceOf(source: SourceIntention, implied: string): Spec {
     const { name, namespace } = this.#reference(source.Name)
     const json = inSpecCase(SourceIntention.toJson(source))
@@ -201,8 +208,8 @@ class ResourceWriter {
   }
 
   /**
-   * A new resource goes next to its Service. The release's namespace takes the others: it always exists, and may
-   * configure any service.
+   * Chooses the name and namespace of a new resource. Prefers the destination Service's namespace, and falls back to
+   * the Helm release's namespace, which always exists and may configure any service.
    */
   #newPlace(destination: string): { readonly name: string; readonly namespace: string } {
     const { services, releaseNamespace, known } = this.#cluster
@@ -224,7 +231,10 @@ class ResourceWriter {
     return { name, namespace }
   }
 
-  /** Keeps the resource as its author wrote it. `kubectl apply` would remove labels and annotations that are left out. */
+  /**
+   * Applies the suggested changes to an existing resource and preserves everything else. Labels and annotations are
+   * copied too, because `kubectl apply` would remove any that are omitted.
+   */
   #amended(object: CustomObject, { before, changes }: SuggestedEntry, naming: Naming): CustomObject[] {
     const { metadata, spec = {} } = object
     const resource = { kind: KIND, object }
@@ -235,7 +245,8 @@ class ResourceWriter {
       )
       return []
     }
-    // The suggestion was computed from the stored entry, so it could override a deny that only the resource has.
+    // Skip a resource that is out of sync. The suggestion is based on the stored entry, so it could override a deny
+    // rule that exists only in the resource.
     const desired = entries[0]?.entry
     if (desired?.Kind !== 'service-intentions' || rulesOf(desired) !== rulesOf(before)) {
       this.warnings.push(
@@ -272,7 +283,7 @@ const resourceOf = (metadata: CustomObject['metadata'], spec: Spec): CustomObjec
 })
 
 /**
- * Returns the resources to apply in one cluster, and what they do not cover.
+ * Returns the resources to apply in one cluster, and warnings about anything omitted.
  * @throws NAMES_MIGRATING
  */
 export function suggestedResources(entries: readonly SuggestedEntry[], cluster: TargetCluster): SuggestedResources {
@@ -281,8 +292,8 @@ export function suggestedResources(entries: readonly SuggestedEntry[], cluster: 
 }
 
 /**
- * Characters that a reviewer cannot see, and that the YAML library leaves unescaped. kubectl takes U+0085, U+2028 and
- * U+2029 for line breaks, so a name or a description could add fields to the resource.
+ * Characters that a reviewer cannot see, and that the YAML library leaves unescaped. kubectl treats U+0085, U+2028 and
+ * U+2029 as line breaks, so a name or a description could add fields to the resource.
  */
 const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\ufffe\uffff]/gu
 
@@ -302,5 +313,5 @@ function resourceYaml(resource: CustomObject): string {
   return document.toString({ lineWidth: 0, doubleQuotedAsJSON: true }).replace(INVISIBLE, yamlEscape)
 }
 
-/** Renders resources for kubectl, which reads YAML 1.1 and would take a service named `no` for a boolean. */
+/** Renders resources for kubectl, which reads YAML 1.1 and would parse an unquoted service name `no` as a boolean. */
 export const resourcesYaml = (resources: readonly CustomObject[]): string => resources.map(resourceYaml).join('---\n')

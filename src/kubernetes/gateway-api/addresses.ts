@@ -23,7 +23,9 @@ export interface AddressPlan {
   readonly unusable?: string
   /** The Service's `loadBalancerIP`. */
   readonly requested?: string
-  /** What must not be created or run, because it would serve the gateway at another address. */
+  /**
+   * Which objects to hold back so that the gateway is not exposed at the wrong address: only its pods, or all objects.
+   */
   readonly withholds?: 'pods' | 'all'
 }
 
@@ -36,16 +38,20 @@ const isPrivate = createCidrMatcher([
   'fc00::/7',
 ])
 
-/** Node accepts a zone, but Kubernetes does not, and `SocketAddress` throws for some addresses that have one. */
+/**
+ * Whether the text is an IP address without an IPv6 zone ID (`%eth0`). Node.js accepts zone IDs, but Kubernetes does
+ * not, and `SocketAddress` throws for some of them.
+ */
 const isAddress = (text: string): boolean => isIP(text) !== 0 && !text.includes('%')
 
 const canonical = (address: string): string =>
   isAddress(address) && isIPv6(address) ? new SocketAddress({ address, family: 'ipv6' }).address : address
 
 /**
+ * Decides how to handle the addresses that a Gateway requests in `spec.addresses`.
  * @param assigned - the addresses of the gateway's Service
- * @param mayRequest - whether the Service is in the Gateway's namespace. A Gateway must not claim an address in the
- *   name of the release's namespace.
+ * @param mayRequest - whether the Service is in the Gateway's namespace. A Gateway must not claim an address for a
+ *   Service in the release's namespace.
  */
 export function planAddresses(
   { spec }: Gateway,
@@ -60,7 +66,7 @@ export function planAddresses(
   const ips = [...new Set(wanted.flatMap(({ type, value }) => (type === 'IPAddress' && value !== '' ? [value] : [])))]
   const missingIps = ips.filter((ip) => missing.some(({ value }) => value === ip))
   if (!mayRequest) {
-    // The Service would get a public address by default.
+    // Reject a request for a private IP instead of ignoring it, because the Service would get a public address.
     if (missingIps.some((ip) => isAddress(ip) && isPrivate?.(ip))) {
       const remedy = 'request an internal load balancer in spec.infrastructure.annotations'
       return { rejection: `a private address in spec.addresses is not supported: ${remedy}` }
@@ -76,7 +82,8 @@ export function planAddresses(
   }
   const requested = ips[0] === undefined ? {} : { requested: ips[0] }
   if (first === undefined) return requested
-  // A Service without an address exposes nothing, so a gateway keeps running if its load balancer loses the status.
+  // Hold back the pods while the requested IP is missing. The exception is a running gateway whose Service has lost its
+  // load balancer address entirely, since such a Service exposes nothing.
   const withholds = missingIps.length > 0 && (assigned.length > 0 || !isRunning) ? ({ withholds: 'pods' } as const) : {}
   const has = assigned.length > 0 ? `has the address ${assigned.join(' and ')}` : 'has no address yet'
   return { ...requested, ...withholds, unusable: `the gateway's Service ${has}, not ${first.value}` }

@@ -75,7 +75,7 @@ interface PolicyState {
   readonly policy: BackendTlsPolicy
   /** Computed on first use, so that the controller does not watch the ConfigMaps of unused policies. */
   validation?: Validation
-  /** For each Gateway, why the policy does not attach to a target, if it does not. */
+  /** For each Gateway, the condition that explains why the policy failed to attach; undefined if it attached. */
   readonly gateways: Map<RouteParent, Condition | undefined>
 }
 
@@ -84,7 +84,7 @@ const refused = (reason: string, message: string) => condition('Accepted', false
 export class BackendTlsPolicies {
   readonly #configMapOf: DataLookup
   readonly #states: readonly PolicyState[]
-  /** By `namespace/name` of the Service, the oldest policy first. */
+  /** The policies that target each Service, oldest first, keyed by the Service's `namespace/name`. */
   readonly #targets: ReadonlyMap<string, readonly { readonly state: PolicyState; readonly section: string }[]>
   /** The accepted Gateways by their mesh service. */
   readonly #gateways: ReadonlyMap<string, RouteParent>
@@ -103,8 +103,8 @@ export class BackendTlsPolicies {
   }
 
   /**
-   * Notes that gateways call a port of a Service, and returns the TLS settings for that port: null without a policy,
-   * and `invalid` if the calls must fail because its policy is invalid.
+   * Returns the TLS settings for a Service port, and records the calling Gateways for the policy's status. Returns null
+   * if no policy applies, and `invalid` if the policy is invalid, in which case requests must fail.
    */
   use(
     service: BackendService,
@@ -173,7 +173,7 @@ function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: DataLookup)
   return { tls, accepted: acceptedCondition(), others }
 }
 
-/** Returns the PEM certificates that a reference names, or the policy's `ResolvedRefs` condition. */
+/** Returns the PEM certificates from a referenced ConfigMap or, on failure, the policy's `ResolvedRefs` condition. */
 function certificatesOf(
   namespace: string,
   { group = '', kind, name }: ObjectReference,

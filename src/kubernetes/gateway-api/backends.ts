@@ -31,7 +31,10 @@ export interface BackendService extends KubeObject {
   readonly spec?: { readonly type?: string; readonly clusterIP?: string; readonly ports?: readonly BackendPort[] }
 }
 
-/** Drops all other fields of a Service, because the controller caches every Service of the cluster. */
+/**
+ * Trims a Service to the `BackendService` fields to save memory, because the controller caches every Service of the
+ * cluster.
+ */
 export function trimBackendService({ metadata, spec }: BackendService): BackendService {
   const { name, namespace = '', creationTimestamp = '' } = metadata
   const { type = '', clusterIP = '', ports = [] } = spec ?? {}
@@ -40,7 +43,7 @@ export function trimBackendService({ metadata, spec }: BackendService): BackendS
 
 export interface BackendObjects {
   readonly grants: readonly ReferenceGrant[]
-  /** Flat by default. */
+  /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: Naming
   /** The Services of the namespaces that may join the mesh. */
   readonly services?: readonly BackendService[]
@@ -51,18 +54,21 @@ export interface BackendObjects {
 }
 
 export interface ResolvedBackend {
-  /** Its `Service` is empty if the backend must get no requests. */
+  /** The routing target. `target.Service` is empty if the backend must not receive requests. */
   readonly target: GatewayTarget
-  /** The route's `ResolvedRefs` condition, if the backend makes it false. */
+  /** The `ResolvedRefs=False` condition for the route, if the backend is invalid. */
   readonly problem?: Condition
   /** The Kubernetes Service, if it exists, and the port of it that receives the requests. */
   readonly service?: BackendService
   readonly port?: BackendPort | undefined
-  /** Whether a config entry, which can only name a service and calls its main port, can refer to the backend. */
+  /** Whether the backend can be expressed in a route config entry, which can only target a service's main port. */
   readonly fitsEntry: boolean
 }
 
-/** @param grantless - other namespaces that the route may refer to without a ReferenceGrant */
+/**
+ * Resolves one backendRef of a route.
+ * @param grantless - other namespaces that the route may refer to without a ReferenceGrant
+ */
 export type BackendResolver = (
   kind: string,
   route: Route,
@@ -115,7 +121,8 @@ export function backendResolver(objects: BackendObjects): BackendResolver {
         : invalid('InvalidKind', `${what} can be a backend only with connectInject.multiClusterServices.enabled`)
     }
     if (/[?*\p{Cc}\p{Cs}]/u.test(name)) return invalid('BackendNotFound', `${what} does not have a valid name`)
-    // In `default`, such a name would reach a service of another namespace without that namespace's ReferenceGrant.
+    // Reject a name that is already qualified. A backendRef in `default` could use it to reach a service of another
+    // namespace without that namespace's ReferenceGrant.
     if (
       naming.mode === 'qualified' &&
       name.includes(NAMESPACE_SEPARATOR) &&
@@ -146,10 +153,11 @@ export function backendResolver(objects: BackendObjects): BackendResolver {
       const problem = unresolved('BackendNotFound', `${what} not found, and the mesh has no service "${Service}"`)
       return { target: GatewayTarget.of({ Service, NotFound: true }), problem, fitsEntry: true }
     }
-    // The record of a Service leads only to the pods that the Service selects.
+    // Omit the KubernetesService record if the pods are in another namespace: a record routes only to the pods that its
+    // Service selects.
     const Record = isElsewhere ? '' : `${namespace}/${service.metadata.name}${isQualified ? '' : '/flat'}`
     const ports = tcpPortsOf(service)
-    // Earlier releases accepted a target port, and served a route that named no port of the Service at all.
+    // For compatibility with earlier Hanse versions, also match `targetPort`, and use the main port if nothing matches.
     const found = ports.find((each) => each.port === port) ?? ports.find((each) => each.targetPort === port)
     const isWrong = found === undefined && port !== undefined && ports.length > 0
     return {
@@ -170,7 +178,7 @@ function importedBackend(
 ): ResolvedBackend {
   if (imported === undefined) return invalid('BackendNotFound', `${what} not found`)
   const ports = tcpPortsOf(imported)
-  // The API server requires a port only for a Service.
+  // The port may be missing here, because the API server requires `backendRef.port` only for kind Service.
   const found = port === undefined && ports.length === 1 ? ports[0] : ports.find((each) => each.port === port)
   if (found === undefined) {
     return invalid('BackendNotFound', port === undefined ? `${what} needs a port` : `${what} has no TCP port ${port}`)

@@ -25,18 +25,18 @@ export interface CertificateObjects {
   readonly configMapOf?: DataLookup
 }
 
-/** The object that holds a reference. */
+/** The Gateway or ListenerSet that references a Secret or ConfigMap. */
 export interface Referrer {
   readonly kind: 'Gateway' | 'ListenerSet'
   readonly namespace: string
   /**
-   * Whether the gateway's pods mount the Secrets of the release's namespace. Those keys never reach the servers, but
-   * the pods restart when a Secret is added.
+   * Whether the gateway's pods mount the Secrets of the release's namespace. Mounted private keys are never sent to the
+   * Hanse servers, but the pods restart when a Secret is added.
    */
   readonly mountsSecrets: boolean
 }
 
-/** Why a reference cannot be used. The caller chooses the reason of its condition by the `cause`. */
+/** Why a reference cannot be used. The caller maps `cause` to the `reason` of a status condition. */
 export interface ReferenceProblem {
   readonly cause: 'kind' | 'grant' | 'content'
   readonly message: string
@@ -63,7 +63,7 @@ function find(
   return typeof found === 'string' ? { cause: 'content', message: found } : found
 }
 
-/** Gateways are planned on every change, and parsing keys is expensive. */
+/** Caches of parse results, because Gateways are planned on every change, and parsing keys is expensive. */
 const parsedSecrets = new WeakMap<DataObject, GatewayCertificate | ReferenceProblem>()
 const parsedBundles = new WeakMap<DataObject, { readonly pem: string } | ReferenceProblem>()
 
@@ -93,7 +93,8 @@ export function resolveCertificate(
   parsedSecrets.set(secret, parsed)
   if (isReferenceProblem(parsed) || !from.mountsSecrets || secret.metadata.namespace !== objects.namespace)
     return parsed
-  // Envoy reads the files when the kubelet replaces `..data`. The links beside it may not exist at that moment.
+  // Use paths inside `..data`. Envoy reloads the files as soon as the kubelet swaps the `..data` symlink, when the
+  // volume's top-level `tls.crt` and `tls.key` symlinks may not exist yet.
   const folder = `${CERTIFICATES_MOUNT_PATH}/${ref.name}/..data`
   const files = { Certificate: `${folder}/tls.crt`, PrivateKey: `${folder}/tls.key` }
   return GatewayCertificate.of({ Name: ref.name, AreFiles: true, ...files })

@@ -8,7 +8,10 @@ export interface ClassObject extends KubeObject {
   readonly spec?: { readonly controllerName?: string }
 }
 
-/** The release that a class is labeled with, unless it is `release`. Without `app`, the label may be any chart's. */
+/**
+ * Returns the name of the other Helm release that owns a GatewayClass, if any. The `release` label counts only together
+ * with `app=consul`, because unrelated charts use a `release` label too.
+ */
 export function otherReleaseOf({ metadata: { labels = {} } }: KubeObject, release: string): string | undefined {
   return labels['app'] === 'consul' && labels['release'] !== release ? labels['release'] : undefined
 }

@@ -25,7 +25,10 @@ const metaOf = ({ datacenter }: EntryContext) => ({
   [GATEWAY_API_META]: 'true',
 })
 
-/** @throws ENTRY_DECODE, ENTRY_INVALID */
+/**
+ * Builds and validates a config entry, with Meta that marks it as this controller's.
+ * @throws ENTRY_DECODE, ENTRY_INVALID
+ */
 export function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects: EntryContext): ConfigEntry {
   const made = normalizeEntry(entryFromValue({ Kind, Name, ...fields, Meta: metaOf(objects) }))
   validateEntry(made)
@@ -38,7 +41,7 @@ export function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, o
  */
 const envoyChecks = new WeakMap<KubeObject, { readonly hash: bigint; readonly problem: string | undefined }>()
 
-/** @throws ENTRY_TAKEN */
+/** Throws if an operator or another cluster already wrote a config entry with this name. @throws ENTRY_TAKEN */
 export function rejectTaken(kind: string, name: string, { foreignEntries }: EntryContext): void {
   const key = entryKey(kind, name)
   if (foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })

@@ -25,13 +25,16 @@ const ALWAYS = [
   'ReferenceGrant',
 ]
 
-/** These need objects in the Gateway's namespace, or the Secrets and ConfigMaps there. */
+/**
+ * Features that require `allNamespaces`, because the controller must create objects, or read Secrets and ConfigMaps, in
+ * the Gateway's namespace.
+ */
 const WITH_ALL_NAMESPACES = [
   ...prefixed('BackendTLSPolicy', ['SANValidation']),
   ...prefixed('GatewayFrontendClientCertificateValidation', ['InsecureFallback']),
   ...['GatewayBackendClientCertificate', 'GatewayInfrastructure', 'GatewayStaticAddresses'],
 ]
 
-/** Sorted by name, as the Gateway API requires. */
+/** Returns the value of `status.supportedFeatures`, sorted by name as the Gateway API requires. */
 export const supportedFeatures = ({ allNamespaces }: ControllerSettings['apiGateways']) =>
   [...ALWAYS, ...(allNamespaces ? WITH_ALL_NAMESPACES : [])].sort().map((name) => ({ name }))

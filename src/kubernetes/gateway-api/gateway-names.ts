@@ -1,5 +1,5 @@
 /**
- * Decides where a Gateway's pods run, and names its mesh identity and its Kubernetes objects. No I/O.
+ * Decides where a Gateway's pods run, and chooses its mesh service name and Kubernetes object names. No I/O.
  */
 import { hash } from 'node:crypto'
 import { DEFAULT_NAMESPACE, qualifiedName } from '#mesh'
@@ -21,15 +21,17 @@ export interface Placement {
   readonly service: string
   /** The namespace of the gateway's Deployment, Service and ServiceAccount. */
   readonly namespace: string
-  /** The name of those objects. */
+  /** The name shared by the gateway's Deployment, Service and ServiceAccount. */
   readonly objectName: string
-  /** `objectName` without the release's prefix, and the value of the pods' label `gateway`. */
+  /** `objectName` without the release's prefix. Also used as the value of the pods' `gateway` label. */
   readonly shortName: string
   /** Whether the objects belong to a namespace other than the release's, and are owned by the Gateway. */
   readonly isNamespaced: boolean
 }
 
-/** Turns an object's name, which may have 253 characters and dots, into a DNS label that is unique to it. */
+/**
+ * Converts an object name to a DNS label. A name that is too long or contains dots gets a hash suffix to stay unique.
+ */
 export function shortened(name: string, maxLength = MAX_LABEL_LENGTH): string {
   if (name.length <= maxLength && !name.includes('.')) return name
   const stem = name.replaceAll('.', '-').slice(0, Math.max(maxLength - HASH_LENGTH - 1, 1))

@@ -7,8 +7,8 @@ type Texts = Readonly<Record<string, string>>
 
 /**
  * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
- * are copied to a Service in the Helm release's namespace, where others could claim DNS names, certificates or
- * addresses.
+ * are copied to a Service in the Helm release's namespace, because other annotations could claim DNS names,
+ * certificates or addresses.
  */
 const RESTRICTING_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],
@@ -21,21 +21,25 @@ const RESTRICTING_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/load-balancer-source-ranges', /^[\da-f.:/, ]+$/i],
 ])
 
-/** Keys that control Hanse. */
+/** Label and annotation keys that configure Hanse itself. They are never copied. */
 const OWN_KEY = /^(?:(?:[^/]+\.)?consul\.hashicorp\.com|hanse)\//
 /** The labels that select a gateway's objects, and those that Kubernetes interprets. */
 const RESERVED_LABEL =
   /^(?:app|chart|component|gateway|heritage|release|pod-template-hash)$|^(?!app\.kubernetes\.io\/)(?:[^/]+\.)?(?:kubernetes|k8s)\.io\//
 /**
- * The annotations that are copied to more than the Service. Those of other domains can make an admission webhook add
- * containers, networks or cloud credentials, which the right to create a Gateway does not imply.
+ * Annotations that are safe to copy to the pods and other objects besides the Service: unprefixed keys and
+ * `prometheus.io/`. Other prefixes can make an admission webhook add containers, networks or cloud credentials.
+ * Permission to create a Gateway must not grant those.
  */
 const HARMLESS_ANNOTATION = /^(?:prometheus\.io\/)?[^/]+$/
 
 const select = (texts: Texts = {}, isCopied: (key: string, value: string) => boolean): Texts =>
   Object.fromEntries(Object.entries(texts).filter(([key, value]) => isCopied(key, value)))
 
-/** @param isNamespaced - whether the objects are in the Gateway's namespace, and that is not the release's */
+/**
+ * Returns the labels and annotations to copy to a gateway's objects.
+ * @param isNamespaced - whether the objects are created in the Gateway's namespace instead of the Helm release's
+ */
 export function infrastructureOf({ spec }: Gateway, isNamespaced: boolean) {
   const { labels, annotations } = spec.infrastructure ?? {}
   return {

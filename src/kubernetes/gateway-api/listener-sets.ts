@@ -18,11 +18,11 @@ import {
 } from './objects.ts'
 import { unsupportedListenerFields, unsupportedListenerSetFields } from './supported-fields.ts'
 
-/** The limit for a Gateway together with its ListenerSets. */
+/** Maximum number of listeners per Gateway, including the listeners of its ListenerSets. */
 export const MAX_LISTENERS = 512
-/** More than the encoded size of a listener's or a certificate's names and numbers. */
+/** Upper bound on the encoded size of one listener or certificate, excluding PEM data. */
 const FIXED_BYTES = 700
-/** Leaves room for the backend client certificate. */
+/** Size budget for all listeners of a gateway: the record size limit, minus room for the backend client certificate. */
 const LISTENER_BYTES = GATEWAY_API_LIMITS.gatewayBytes - 64 * 1024
 
 export interface ListenerSetPlan {
@@ -78,7 +78,10 @@ class RecordBudget {
   }
 }
 
-/** @param own - the Gateway's own listeners */
+/**
+ * Attaches ListenerSets to a Gateway, oldest first, and plans their listeners.
+ * @param own - the Gateway's own listeners
+ */
 export function planListenerSets(
   gateway: Gateway,
   own: readonly ListenerPlan[],

@@ -23,16 +23,16 @@ import { TLS_MAX_VERSION_OPTION, TLS_MIN_VERSION_OPTION, unsupportedListenerFiel
 
 export interface ListenerPlan {
   readonly listener: GatewayListener
-  /** Unique among the listeners of the Gateway and its ListenerSets. */
+  /** The listener's name in the KubernetesGateway record. Unique across the Gateway and its ListenerSets. */
   readonly recordName: string
   /** The route kinds that the listener accepts. */
   readonly kinds: readonly RouteKind[]
   /** Conditions that prevent the listener from being served. */
   readonly problems: readonly Condition[]
-  /** Conditions that do not. */
+  /** Conditions that report a problem but still allow the listener to be served. */
   readonly warnings: readonly Condition[]
   readonly certificates: readonly GatewayCertificate[]
-  /** PEM; empty if clients need no certificate. */
+  /** PEM bundle of the CAs that verify client certificates; empty if clients need no certificate. */
   readonly clientCAs: string
   readonly allowsInsecureClients: boolean
   /** The number of attached routes. */
@@ -53,7 +53,10 @@ const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protoco
 export const isSupported = (listener: GatewayListener): boolean =>
   PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || (listener.tls?.mode ?? 'Terminate') === 'Terminate')
 
-/** The CRDs allow hostnames that DNS does not, such as those with a label of more than 63 characters. */
+/**
+ * Returns why a listener's hostname is invalid, if so. The CRDs allow hostnames that DNS does not, such as those with a
+ * label of more than 63 characters.
+ */
 export const hostnameProblemOf = ({ hostname }: GatewayListener): string | undefined =>
   hostname ? hostNameProblem(hostname, { wildcard: true }) : undefined
 
@@ -64,7 +67,7 @@ export const versionsOf = ({ tls }: GatewayListener) => ({
   MaxVersion: tls?.options?.[TLS_MAX_VERSION_OPTION] ?? '',
 })
 
-/** Plans a Gateway's own listeners. The Gateway API rejects all that conflict, instead of picking a winner. */
+/** Plans a Gateway's own listeners. The Gateway API rejects all conflicting listeners, instead of picking a winner. */
 export function planListeners(gateway: Gateway, from: Referrer, objects: CertificateObjects): readonly ListenerPlan[] {
   const { listeners } = gateway.spec
   return listeners.map((listener) => {
@@ -97,7 +100,7 @@ export function conflictOf(listener: GatewayListener, others: readonly GatewayLi
   return undefined
 }
 
-/** Plans one listener, regardless of the others. */
+/** Plans one listener, without checking for conflicts with other listeners. */
 export function planListener(
   listener: GatewayListener,
   gateway: Gateway,

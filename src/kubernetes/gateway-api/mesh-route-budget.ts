@@ -1,8 +1,8 @@
 /**
- * Bounds what the routes of one namespace add to the sidecars that call their parents. No I/O.
+ * Limits how much sidecar configuration the mesh (GAMMA) routes of one namespace can generate. No I/O.
  *
  * Envoy needs a copy of a route for each port of its parents, and the servers watch each backend for each calling
- * service. The limits on single routes and on their number bound neither.
+ * service. Limits on route size and route count alone do not bound these two costs.
  */
 import type { KubernetesRoute } from '#codec'
 import { bytesPerHost } from '#mesh'
@@ -23,9 +23,10 @@ export class MeshRouteBudget {
   readonly #used = new Map<string, { readonly bytes: number; readonly backends: Set<string> }>()
 
   /**
-   * Counts a route that applies to some ports of Services or ServiceImports. Call it for the oldest route first.
+   * Charges a route to its namespace's budget, once for each Service or ServiceImport port that it attaches to. Call it
+   * for the oldest route first.
    *
-   * @returns the `Accepted` condition for those parents if the route does not fit
+   * @returns an `Accepted=False` condition if the route exceeds the budget
    */
   take(route: KubernetesRoute, ports: number): Condition | undefined {
     if (ports === 0) return undefined

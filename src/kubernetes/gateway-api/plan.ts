@@ -29,9 +29,9 @@ const REPLACED = 'an operator or another cluster wrote the config entry of this 
 
 /** All inputs of planGateways(). */
 export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
-  /** Flat by default. */
+  /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: Naming
-  /** The name prefix of the release's objects; by default the chart's. */
+  /** The name prefix of the release's objects; defaults to `consul`. */
   readonly prefix?: string
   /** The Gateways of this release's GatewayClasses. */
   readonly gateways: readonly Gateway[]
@@ -63,7 +63,7 @@ export interface GatewayPlan {
   readonly unresolved: Condition | undefined
   /** Undefined if the Gateway is rejected. */
   readonly record: KubernetesGateway | undefined
-  /** The `api-gateway` config entry, for servers and datacenters that know no records. */
+  /** The `api-gateway` config entry, for older servers and other datacenters, which cannot use `record`. */
   readonly entry: ConfigEntry | undefined
   /** Names of the Secrets that the gateway's pods mount. */
   readonly secrets: readonly string[]
@@ -106,13 +106,13 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
 const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiObjects): string | undefined =>
   naming?.mode === 'qualified' && !allNamespaces ? gatewayNamespaceProblem(namespace, naming) : undefined
 
-/** The identities and object names of the older Gateways. */
+/** Tracks the mesh service names and object names already taken. Gateways claim their names oldest first. */
 class NameClaims {
   readonly #services = new Set<string>()
   readonly #objects = new Set<string>()
   readonly #counts = new Map<string, number>()
 
-  /** @returns why the Gateway cannot have its names */
+  /** Reserves a Gateway's names. @returns an error message if a name is taken or a Gateway limit is reached */
   claim(namespace: string, { service, namespace: place, objectName, isNamespaced }: Placement): string | undefined {
     if (this.#services.has(service) || this.#objects.has(`${place}/${objectName}`)) {
       return isNamespaced
@@ -190,7 +190,8 @@ function gatewayPlan(
   if (field !== undefined) {
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
-  // Such an entry replaces the record, and has neither client certificates nor the listeners of ListenerSets.
+  // An `api-gateway` config entry written by an operator or another cluster overrides this Gateway's record. That entry
+  // supports neither client certificates nor ListenerSets.
   const isReplaced = objects.foreignEntries?.has(entryKey('api-gateway', name)) === true
   const sets = isReplaced
     ? listenerSets.map((each) => refusedListenerSet(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`))
@@ -224,7 +225,7 @@ function clientCertificateOf({ spec }: Gateway, from: Referrer, objects: Gateway
   return { certificate: undefined, unresolved: condition('ResolvedRefs', false, reason, resolved.message) }
 }
 
-/** @throws why the servers would reject the record */
+/** Builds a Gateway's KubernetesGateway record. @throws if the servers would reject the record */
 function recordOf(
   { metadata }: Gateway,
   Service: string,
@@ -239,7 +240,7 @@ function recordOf(
     Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
     ClientCertificate: clientCertificate?.Name ?? '',
   })
-  // The certificates have been checked, and those results are cached.
+  // Omit the certificates from the Envoy check: they were already validated, with caching, when they were resolved.
   const Listeners = record.Listeners?.map((each) => ({ ...each, Certificates: [], ClientCAs: '' })) ?? null
   const problem =
     kubernetesGatewayProblem(record) ??
@@ -248,7 +249,7 @@ function recordOf(
   return record
 }
 
-/** @throws ENTRY_INVALID; why Envoy would reject the entry */
+/** Builds a Gateway's `api-gateway` config entry. @throws ENTRY_INVALID, or an Error if Envoy would reject the entry */
 function entryOf(
   gateway: Gateway,
   name: string,

@@ -19,9 +19,9 @@ export interface RoutePlan {
   readonly kind: RouteKind
   readonly route: Route
   readonly parents: readonly ParentPlan[]
-  /** Undefined unless a parent serves the route. */
+  /** The record to store on the servers; undefined if no parent serves the route. */
   readonly record?: KubernetesRoute | undefined
   readonly entry?: ConfigEntry | undefined
-  /** Whether the conditions depend on a backend or a parent that the mesh has not been asked about yet. */
+  /** Whether the conditions are provisional, because a backend or parent has not been looked up on the servers yet. */
   readonly isPending?: boolean
 }

@@ -1,7 +1,8 @@
 /**
- * Detaches the routes whose copies would take too much memory in Envoy and in the servers. No I/O.
+ * Detaches routes that would use too much memory in Envoy and in the servers. A route's size is multiplied, because it
+ * is repeated for each listener, hostname, match and backend. No I/O.
  *
- * The servers enforce the limit of one gateway too, but only the controller can report it in a route's status.
+ * The servers also enforce the per-gateway limit, but only the controller can report a violation in a route's status.
  */
 import type { KubernetesRoute } from '#codec'
 import { fittingRoutes, MAX_GATEWAY_BYTES, routeSizesIn } from '#mesh'
@@ -18,7 +19,8 @@ const tooLarge = (what: string, limit: number): string =>
 const gatewaysOf = ({ Gateways }: KubernetesRoute) => new Set(Gateways?.map(({ Gateway }) => Gateway))
 
 /**
- * Returns the plans without the attachments that exceed a limit, and stops counting those in their listeners.
+ * Detaches each route from the gateways on which it exceeds a size limit, and decrements the affected listeners' route
+ * counts. Returns the updated plans.
  *
  * @param plans - from the oldest route to the newest
  */
@@ -28,7 +30,7 @@ export function withinBudgets(plans: readonly RoutePlan[], parents: readonly Rou
     records.flatMap((record) => [...gatewaysOf(record)].map((gateway) => ({ gateway, record }))),
     ({ gateway }) => gateway,
   )
-  // A rejected Gateway can have the identity of an accepted one.
+  // Skip rejected Gateways, which can have the same mesh service name as an accepted Gateway.
   const accepted = parents.filter(({ problem }) => problem === undefined)
   const gateways = new Map(
     [...Map.groupBy(accepted, ({ service }) => service)].map(([Service, own]) => {
@@ -66,7 +68,7 @@ export function withinBudgets(plans: readonly RoutePlan[], parents: readonly Rou
         return reason === undefined ? parent : refused(parent, 'LimitExceeded', reason)
       }),
       record: Gateways.length > 0 || record.Services?.length ? { ...record, Gateways } : undefined,
-      // The entry would bind the route to the same gateways.
+      // Drop the config entry too, because it would reattach the route to those gateways.
       entry: undefined,
     }
   })

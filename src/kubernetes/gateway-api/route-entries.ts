@@ -1,8 +1,9 @@
 /**
  * Translates routes to `http-route` and `tcp-route` config entries. No I/O.
  *
- * Servers of earlier releases and gateways of the same name in other datacenters read these entries instead of the
- * records. A route gets no entry unless an entry can express all of it, because a part could misroute requests.
+ * The entries are a fallback for readers that cannot use KubernetesRoute records: servers of earlier Hanse versions,
+ * and same-named gateways in other datacenters. A route gets an entry only if the whole route can be expressed, because
+ * a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
 import { assertEnvoyAccepts, type EntryContext, entry, rejectTaken } from './entries.ts'
@@ -48,7 +49,7 @@ export function routeEntry(
     rejectTaken(made.Kind, Name, context)
     return assertEnvoyAccepts(route, made, context)
   } catch {
-    // The route's record serves it, and its status reports any real fault.
+    // The entry is optional: the route is still served from its record, and real errors appear in the route's status.
     return undefined
   }
 }

@@ -8,7 +8,7 @@ import { type Condition, gatewayApiResource, type ObjectReference, type RouteKin
 
 export const ROUTE_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute', 'TCPRoute']
 
-/** The API versions with the fields below, the preferred one first. */
+/** The supported API versions of each route kind, in order of preference. */
 export const ROUTE_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> = {
   HTTPRoute: ['v1'],
   GRPCRoute: ['v1', 'v1alpha2'],

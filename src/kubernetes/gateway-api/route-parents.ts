@@ -22,7 +22,7 @@ export interface ParentListener {
   }
   /** The listener's `Name` in the KubernetesGateway record; undefined if the listener must serve no routes. */
   readonly recordName: string | undefined
-  /** Whether route config entries bind to the listener in the `api-gateway` entry that is named like the `service`. */
+  /** Whether `http-route` and `tcp-route` config entries can bind to this listener in the gateway's config entry. */
   readonly isInEntry: boolean
 }
 
@@ -35,7 +35,7 @@ export interface RouteParent {
   readonly problem: string | undefined
   /** The `Service` of the KubernetesGateway record. */
   readonly service: string
-  /** The object's own listeners. Those of a Gateway do not include those of its ListenerSets. */
+  /** The listeners defined in this object. For a Gateway, listeners added by ListenerSets are not included. */
   readonly listeners: readonly ParentListener[]
 }
 

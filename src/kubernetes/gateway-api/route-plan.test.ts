@@ -144,7 +144,7 @@ for (const kind of ['HTTPRoute', 'TCPRoute']) {
       'ResolvedRefs RefNotPermitted',
     )
     assert.equal(outcome({ ...decoy, ...podsIn('bank'), grants }), 'served')
-    // Nor does such a Service in another namespace take a backend away.
+    // A same-named Service in another namespace must not invalidate the backend either.
     assert.equal(outcome({ services: [service('blog', 'pay')], ...podsIn('shop') }), 'served')
     assert.equal(outcome({ services: [service('blog', 'pay', 6)] }), 'served')
     // A service on VMs, or in another datacenter.

@@ -24,13 +24,18 @@ import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './r
 import { listenersFor, type ParentListener, type RouteParent } from './route-parents.ts'
 import { translateRoute } from './route-record.ts'
 
-/** The outcome of a parentRef that names a Service or a ServiceImport. */
+/** The result of attaching a route to a parent that is a Service or a ServiceImport. */
 export interface ServiceAttachment {
-  /** For the record's `Services`. Not used if there is a `refusal`. */
+  /**
+   * The Service ports that the route attaches to, stored in `KubernetesRoute.Services`. Ignored if `refusal` is set.
+   */
   readonly services: readonly ServiceParent[]
   /** The route's `Accepted` condition, if the parent does not accept the route. */
   readonly refusal?: Condition | undefined
-  /** The route's `Accepted` condition otherwise. The record keeps the parent even if the condition is false. */
+  /**
+   * The route's `Accepted` condition if `refusal` is unset. Even if it is false, the parent stays in the route's
+   * record.
+   */
   readonly accepted?: Condition
   /** The namespaces whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
   readonly grantless?: readonly string[]
@@ -48,7 +53,7 @@ export interface RouteObjects extends BackendObjects, EntryContext, PolicyObject
   readonly attachToService?:
     | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceAttachment | undefined)
     | undefined
-  /** Whether the mesh has a service of this name; undefined while that is not known. By default it has none. */
+  /** Whether the mesh has a service of this name; undefined while that is not known. Defaults to false. */
   readonly isMeshService?: (name: string) => boolean | undefined
 }
 
@@ -75,7 +80,7 @@ interface Context {
 
 const MAX_LISTED_PROBLEMS = 8
 
-/** Plans all routes, and counts them in the listeners that they attach to. */
+/** Plans all routes, and updates each listener's count of attached routes. */
 export function planRoutes(parents: readonly RouteParent[], objects: RouteObjects): RoutesPlan {
   for (const { listeners } of parents) for (const { plan } of listeners) plan.routes = 0
   const context: Context = {
@@ -114,7 +119,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   const rejection = translated.rejection ?? (accepted.length > 0 ? takeRecord(route, context.counts) : undefined)
   const ports = accepted.flatMap(({ services }) => services)
   const overBudget = rejection ? undefined : context.meshBudget.take(translated.record, ports.length)
-  // The route's Gateways have a budget of their own.
+  // Exceeding the mesh budget rejects only Service parents. Gateway parents have a separate size limit.
   const outcomes = attachments.map((each) => (each.parent ? each : { ...each, refusal: each.refusal ?? overBudget }))
   const parents = outcomes.map(({ parentRef, refusal = rejection, accepted: own, parent, listeners }) => ({
     parentRef,
@@ -134,7 +139,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     isPending: references.pending.length > 0 || accepted.some((each) => each.isPending),
   }
   if (rejection !== undefined) return plan
-  // Several parentRefs can select the same listener.
+  // Deduplicate, because several parentRefs can select the same listener.
   const listeners = [
     ...new Map(accepted.flatMap(({ parent, listeners }) => listeners.map((each) => [each, parent?.service ?? '']))),
   ]
@@ -172,7 +177,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       const isKnown = target.NotFound && isMeshService(target.Service)
       if (isKnown === undefined) pending.push(target.Service)
       if (problem !== undefined && !isKnown) problems.push(problem)
-      // A TCPRoute forwards the client's own bytes, which may already be TLS.
+      // BackendTLSPolicy does not apply to a TCPRoute: it forwards the client's raw bytes, which may already be TLS.
       if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
       const TLS = context.policies.use(service, port, gateways)
       return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }

@@ -1,5 +1,6 @@
 /**
- * Translates the rules of a route to a KubernetesRoute record, so that a fault affects only its own rule. No I/O.
+ * Translates the rules of a route to a KubernetesRoute record. An invalid rule does not affect the route's other rules.
+ * No I/O.
  */
 import { GatewayRule, KubernetesRoute } from '#codec'
 import { kubernetesRouteEnvoyProblem, kubernetesRouteProblem } from '#mesh'
@@ -20,7 +21,7 @@ export interface TranslatedRoute {
 }
 
 /**
- * The results of the last checks of each route. All routes are translated again on every change, and compiling regexes
+ * Caches each route's validation results. All routes are translated again on every change, and compiling regexes
  * is expensive.
  */
 const checks = new WeakMap<Route, ReadonlyMap<string, string | undefined>>()
@@ -48,7 +49,7 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
     return { path, ...translateRule(kind, rule, path, fields.rejected, references, problemOf) }
   })
   const served = translated.flatMap(({ rule }) => rule ?? [])
-  // A connection has nothing to match, so the backends of all rules share the connections.
+  // TCP rules have no match conditions, so merge them into one rule that balances over all their backends.
   const Rules =
     kind === 'TCPRoute' ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })] : served
   const faults = translated.flatMap(({ path, problem }) => (problem ? [{ path, problem }] : []))
@@ -64,8 +65,9 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
 }
 
 /**
- * An invalid rule with valid matches stays, without backends. Its requests then fail instead of reaching a less specific
- * rule, which may lack the filter that was meant to protect them.
+ * Translates one rule. If the rule is invalid but its matches are valid, the rule is retained without backends. Its
+ * requests then fail instead of reaching a less specific rule, which may lack the filter that was meant to protect
+ * them.
  */
 function translateRule(
   kind: RouteKind,
@@ -77,7 +79,7 @@ function translateRule(
 ): { readonly rule: GatewayRule | undefined; readonly problem?: RuleProblem } {
   const check = (rule: GatewayRule, field: string | undefined) => {
     const problem = field === undefined ? problemOf({ Rules: [rule] }) : `${field} is not supported`
-    // The record that was checked has only this rule, so the index would mislead.
+    // Strip the `Rules[0].` prefix: the rule was validated on its own, so 0 is not its real index.
     if (problem !== undefined) throw new RuleProblem(problem.replace(/^Rules\[0\]\./, ''))
     return rule
   }

@@ -37,17 +37,19 @@ const unsupported = (what: string) => new RuleProblem(`${what} is not supported`
 
 export interface RuleReferences {
   targetOf(backend: Backend): GatewayTarget
-  /** Receives a `ResolvedRefs` condition that is false. */
+  /** Reports an unresolvable reference as a `ResolvedRefs=False` condition. */
   report(problem: Condition): void
 }
 
-/** Keeps a GRPCRoute from taking the requests of an HTTPRoute with the same hostname. */
+/**
+ * Header match added to GRPCRoutes, so that they do not capture requests meant for an HTTPRoute with the same hostname.
+ */
 const IS_GRPC: GatewayValueMatch = { Name: 'content-type', Type: 'regex', Value: 'application/grpc.*' }
 const PATH_TYPES = new Map(Object.entries({ Exact: 'exact', PathPrefix: 'prefix', RegularExpression: 'regex' }))
 const REDIRECT_CODES = [301, 302, 303, 307, 308]
 const UNIT_MS = new Map(Object.entries({ h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }))
 
-/** @throws RuleProblem */
+/** Translates the `matches` of a route rule. @throws RuleProblem */
 export function matchesOf(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {
   if (kind === 'TCPRoute') return []
   return (matches.length === 0 ? [{}] : matches).map(({ path = {}, method, headers = [], queryParams = [] }) => {
@@ -84,11 +86,14 @@ function grpcPathOf({ type = 'Exact', service = '', method = '' }: GrpcMethod): 
   return path('regex', `/[^/]+/${method.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}`)
 }
 
-/** An anchor would never match in the middle of the path, and a pattern must match its whole segment anyway. */
+/**
+ * Turns a gRPC service or method regex into one segment of a path regex. Strips `^` and `$`, which would never match in
+ * the middle of the path. The pattern must match the whole segment anyway.
+ */
 const segmentPattern = (pattern: string): string =>
   pattern === '' ? '[^/]+' : `(?:${pattern.replace(/^\^|(?<!\\)\$$/g, '')})`
 
-/** @throws RuleProblem */
+/** Translates a route rule's backends, filters, timeouts and retries. @throws RuleProblem */
 export function ruleOf(
   rule: RouteRule,
   Matches: readonly GatewayRouteMatch[],
@@ -111,7 +116,7 @@ export function ruleOf(
   })
 }
 
-/** In the Gateway API, zero disables a timeout. */
+/** Converts a timeout to milliseconds: 0 if unset, and -1 (disabled) for the Gateway API's zero duration. */
 const timeoutOf = (duration: string | undefined): number =>
   duration === undefined ? 0 : millisecondsOf(duration) || -1
 
@@ -121,7 +126,11 @@ function millisecondsOf(duration: string): number {
   return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNIT_MS.get(unit) ?? 0), 0)
 }
 
-/** @returns undefined if a custom filter cannot be resolved: the Gateway API demands that its requests fail */
+/**
+ * Translates the filters of a rule or backend.
+ * @returns undefined if there is an `ExtensionRef` filter. Such filters are unsupported, and the Gateway API requires
+ *   the affected requests to fail.
+ */
 function filtersOf(
   filters: readonly RouteFilter[],
   matches: readonly GatewayRouteMatch[],

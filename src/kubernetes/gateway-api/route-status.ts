@@ -21,15 +21,15 @@ type Entry<K extends string> = { readonly controllerName: string; readonly condi
   readonly [key in K]: ParentReference
 }
 
-/** Returns the plan of a route with the reason, if any, for which the servers rejected its record. */
+/** Marks a route as not accepted if the servers rejected its record. Does nothing if `reason` is undefined. */
 export function withRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
   if (reason === undefined) return plan
   return { ...plan, parents: plan.parents.map((each) => refused(each, 'UnsupportedValue', reason)) }
 }
 
-/** Where records have no effect, so that only config entries can serve a route. */
+/** The facts that decide whether a gateway ignores KubernetesRoute records and must fall back to config entries. */
 export interface RecordGaps {
-  /** Whether the servers run a release without records. */
+  /** Whether the servers are too old to support KubernetesRoute records. */
   readonly areServersOld: boolean
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
   readonly foreignEntries: ReadonlySet<string>
@@ -37,7 +37,7 @@ export interface RecordGaps {
   readonly writesEntries: boolean
 }
 
-/** Returns the plan of a route in which a parent that gets neither the record nor the entry does not accept it. */
+/** Sets `Accepted=False` for each parent that cannot use the route's record and has no config entry to fall back on. */
 export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
   const parents = plan.parents.map((parent) => {
     const { gateway, isInEntry } = parent
@@ -51,7 +51,9 @@ export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
   return { ...plan, parents }
 }
 
-/** A parent that does not accept the route anyway keeps its own reason. */
+/**
+ * Sets a route's `Accepted` condition to false for one parent. If it is already false, the existing reason is retained.
+ */
 export function refused(parent: ParentPlan, reason: string, message: string): ParentPlan {
   const changed = (each: Condition) => {
     if (each.type === 'PartiallyInvalid') return []
@@ -96,7 +98,10 @@ export function policyStatus({ policy, ancestors: planned }: PolicyPlan, now: st
   return ancestors && { ancestors }
 }
 
-/** Entries keep their places, because two controllers that each move theirs to the end would never stop writing. */
+/**
+ * Merges the planned entries into a status list, preserving the list's order. If two controllers each moved their
+ * entries to the end, they would rewrite the status forever.
+ */
 function merged<K extends string>(
   key: K,
   before: readonly Entry<K>[],

@@ -6,17 +6,21 @@ import { hostnameCovers } from '#mesh'
 import { TOO_MANY_LISTENERS } from './listener-sets.ts'
 import { hostnameProblemOf, isHttp, isServed, type ListenerPlan, versionsOf } from './listeners.ts'
 
-/** A listener of the gateway, and the listener whose protocol and TLS settings it has. */
+/**
+ * A listener that the gateway serves: either a valid listener, or a placeholder that returns 404 for an invalid one.
+ */
 export interface ServedListener {
   readonly plan: ListenerPlan
-  /** If it is not `plan`, the listener has no routes. */
+  /**
+   * The listener that supplies the protocol and TLS settings: `plan` itself, except for a placeholder without routes.
+   */
   readonly source: ListenerPlan
 }
 
 /**
- * Returns the listeners that a gateway serves. A listener that cannot be served stays without routes if another one on
- * its port would receive the requests for its hostname. They then get a 404 instead of matching another namespace's
- * routes.
+ * Returns the listeners that a gateway serves. An invalid listener is retained as a placeholder without routes if
+ * another listener on the same port would otherwise receive its hostname's requests. Those requests then get a 404
+ * instead of matching another namespace's routes.
  */
 export function servedListeners(all: readonly ListenerPlan[], canServe = isServed): readonly ServedListener[] {
   const served = all.filter(canServe)
@@ -34,7 +38,10 @@ export function servedListeners(all: readonly ListenerPlan[], canServe = isServe
   })
 }
 
-/** A ListenerSet's listener that lost a conflict or exceeds the limits has no effect on the others. */
+/**
+ * Whether an invalid listener still reserves its hostname. False for a ListenerSet's listener that lost a conflict or
+ * exceeds the limits.
+ */
 const claimsHostname = ({ problems, listener, recordName }: ListenerPlan): boolean =>
   recordName === listener.name ||
   !problems.some(({ type, reason }) => type === 'Conflicted' || reason === TOO_MANY_LISTENERS)
@@ -48,14 +55,14 @@ export const recordListener = ({ plan, source }: ServedListener): KubernetesList
     Port: plan.listener.port,
     Protocol: isHttp(source.listener) ? source.listener.protocol : 'TCP',
     Hostname: plan.listener.hostname ?? '',
-    // One certificate is enough to answer with a 404.
+    // A placeholder listener only returns 404, so it needs just one certificate.
     Certificates: source.certificates.slice(0, plan === source ? undefined : 1).map(({ Name }) => Name),
     ...versionsOf(source.listener),
     ClientCAs: source.clientCAs,
     AllowsInsecureClients: source.allowsInsecureClients,
   })
 
-/** Whether a config entry can express a listener. It cannot ask for client certificates. */
+/** Whether a config entry can express a listener. Config entries support only mounted certificates, and no mTLS. */
 export const fitsEntry = (plan: ListenerPlan): boolean =>
   isServed(plan) && plan.clientCAs === '' && plan.certificates.every(({ AreFiles }) => AreFiles)
 

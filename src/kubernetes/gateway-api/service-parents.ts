@@ -1,9 +1,10 @@
 /**
- * Attaches routes to the ports of Services and ServiceImports, whose callers then apply them. No I/O.
+ * Attaches routes to the ports of Services and ServiceImports (GAMMA). The callers' sidecars apply these routes. No
+ * I/O.
  *
  * A producer route is in its parent's namespace and applies to all callers. A consumer route is in another namespace and
- * applies only to the pods there. Which of several routes and config entries wins is decided by the servers, so that
- * traffic does not wait for the controller. Here, precedence only determines the status.
+ * applies only to the pods there. The servers resolve conflicts between routes and config entries, so that routing
+ * changes do not wait for the controller. Here, precedence only determines the status.
  *
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
@@ -82,7 +83,10 @@ export function serviceAttacher(objects: ServiceParentObjects): NonNullable<Rout
 
 const validity = new WeakMap<Route, boolean>()
 
-/** A rejected GRPCRoute gets no record, so it takes precedence over nothing. Its backends cannot get it rejected. */
+/**
+ * Whether a GRPCRoute is accepted, and so can take precedence over an HTTPRoute. Backends are not resolved here,
+ * because an invalid backend never causes the route to be rejected.
+ */
 function isValid(route: Route): boolean {
   const references = { report: () => {}, targetOf: () => GatewayTarget.of({}) }
   if (!validity.has(route)) validity.set(route, !translateRoute('GRPCRoute', route, references).rejection)
@@ -128,8 +132,8 @@ function parentResolver({ services = [], imports, recordsOf }: ServiceParentObje
 }
 
 /**
- * A port without `appProtocol` may carry TLS or any other protocol, which a route would break. It counts as HTTP only if
- * the route can mean no other port.
+ * Returns the HTTP ports that a parentRef selects. A port without `appProtocol` is assumed to be HTTP only if it is the
+ * sole selected port, because an HTTP route would break TLS or any other protocol on that port.
  */
 function httpPortsOf(
   { spec }: BackendService,
@@ -158,8 +162,9 @@ function httpPortsOf(
 }
 
 /**
- * Returns the namespaces whose backends need no ReferenceGrant. A consumer route only redirects its own namespace's
- * calls. But a producer route could use its callers' identities to send requests of its choice to another namespace.
+ * Returns the namespaces whose backends need no ReferenceGrant. A consumer route needs no grants, because it redirects
+ * only calls from its own namespace. A producer route does need them: otherwise it could use its callers' identities to
+ * send arbitrary requests to another namespace.
  */
 function grantlessNamespaces({ metadata: { namespace: own }, spec }: Route): readonly string[] {
   if (spec.parentRefs?.some((parent) => parentKindOf(parent) && (parent.namespace ?? own) === own)) return []

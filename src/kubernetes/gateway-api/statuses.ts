@@ -45,7 +45,7 @@ export interface ListenersStatus {
   readonly listeners: readonly { readonly name: string; readonly conditions: readonly Condition[] }[]
 }
 
-/** What exists of a gateway. */
+/** The observed state of a gateway's Service, pods and configuration. */
 export interface GatewayState {
   /** The gateway's Service, which provides its address. */
   readonly service: Service | undefined
@@ -105,7 +105,10 @@ export function orphanStatus({ metadata, status }: ListenerSet, now: string): Li
   return { conditions, listeners: [] }
 }
 
-/** Only a Gateway has reasons about addresses and resources. */
+/**
+ * Adapts a Gateway's `Programmed` condition for a listener or ListenerSet. Reasons such as `AddressNotAssigned` and
+ * `NoResources` are defined only for Gateways, so they become `Pending`.
+ */
 const asPending = (programmed: Condition): Condition =>
   programmed.status === 'True' || programmed.reason === 'Invalid' ? programmed : { ...programmed, reason: 'Pending' }
 
@@ -120,7 +123,8 @@ function statusOf(
   const before = (status ?? {}) as Partial<ListenersStatus>
   const moment = { now, generation: metadata.generation ?? 0 }
   const observed = (wanted: readonly Condition[], old: readonly Condition[] | undefined) => {
-    // A controller that has just started, or cannot reach the servers, does not know that anything was lost.
+    // Retain `Programmed=True` for an unchanged spec while the servers' state is merely unknown, as it is when the
+    // controller has just started or cannot reach the servers.
     const known = old?.find(
       (each) => each.type === 'Programmed' && each.status === 'True' && each.observedGeneration === moment.generation,
     )

@@ -14,7 +14,7 @@ import type { GatewayPlan } from './plan.ts'
 const PLACEHOLDER = 'GATEWAY-NAME'
 /** Annotation with a hash of the desired object, used to detect whether an update is needed. */
 export const CONTENT_HASH_ANNOTATION = 'hanse/content'
-/** Annotation that tells the pods of a Gateway from those of a deleted Gateway with the same name. */
+/** Annotation that distinguishes the pods of a Gateway from those of a deleted Gateway with the same name. */
 export const GATEWAY_UID_ANNOTATION = 'hanse/gateway-uid'
 const GATEWAY_NAME_LABEL = 'gateway.networking.k8s.io/gateway-name'
 const CLASS_NAME_LABEL = 'gateway.networking.k8s.io/gateway-class-name'
@@ -119,7 +119,7 @@ function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: PodCre
   }
 }
 
-/** Makes a pod independent of the release's namespace. It logs in like an injected pod of its own namespace. */
+/** Adapts the pod template for a gateway outside the Helm release's namespace, whose pods log in like injected pods. */
 function namespacedPod(
   { metadata = {}, spec }: PodTemplate,
   plan: GatewayPlan,

@@ -50,7 +50,7 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
   }
 }
 
-/** @throws why the pod is rejected */
+/** Returns the pod with its sidecar, and any warnings. @throws if the pod must be rejected */
 function inject(pod: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   const { namespace = '' } = pod.metadata
@@ -79,12 +79,12 @@ export interface Workload {
 export const podTemplateOf = ({ spec }: Workload): PodTemplate | undefined =>
   spec?.template ?? spec?.jobTemplate?.spec?.template
 
-/** Stands in for the servers, whose addresses do not affect whether a pod is valid. */
+/** Placeholder for validating pod templates, since the server addresses do not affect whether a pod is valid. */
 const NO_SERVERS: PodServerConnection = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
 
 /**
- * Returns what the webhook would tell the creator of these pods, as warnings. A workload's pods are created by a
- * controller, so the user never sees the webhook's answers for them.
+ * Dry-runs injection on a workload's pod template, and returns any warnings or rejection as warnings. Kubernetes
+ * creates the actual pods, so the user would never see the webhook's responses for those pods.
  */
 export function podTemplateWarnings(
   { metadata, spec }: PodTemplate,
@@ -135,12 +135,12 @@ export function isSelectedForInjection(pod: InjectablePod, namespace: string, co
   return shouldInject(pod, namespace, { ...settings, byDefault: false }, labelsOf(namespace))
 }
 
-/** Whether some labels on the pod's namespace would cause the pod to be injected. */
+/** Whether the pod would be injected if its namespace were labeled for injection. */
 export function mayBeInjected(pod: InjectablePod, namespace: string, context: Omit<SelectionContext, 'labelsOf'>) {
   try {
     return isSelectedForInjection(pod, namespace, { ...context, labelsOf: () => ({ [INJECT_KEY]: 'true' }) })
   } catch {
-    // The pod is rejected for its annotation.
+    // The `connect-inject` annotation is invalid, so the pod is rejected regardless of the namespace's labels.
     return false
   }
 }

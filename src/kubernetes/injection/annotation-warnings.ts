@@ -23,7 +23,7 @@ export const KNOWN_POD_ANNOTATIONS: readonly string[] = `connect-inject connect-
 export const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'
 const SIDECAR_READINESS_NOTE = 'a pod is only ready while its sidecar is ready'
 const PLAINTEXT_METRICS_NOTE = 'metrics are served without TLS'
-const MERGING_NOTE = 'Envoy merges metrics itself, without a further container or port'
+const MERGING_NOTE = 'Envoy merges metrics itself, without an extra container or port'
 const CATALOG_SYNC_NOTE = 'it configures catalog sync, which is not supported'
 /** Explanations for the Consul annotations that have no effect in Hanse. */
 const IGNORED_ANNOTATIONS: Readonly<Record<string, string>> = {
@@ -60,7 +60,7 @@ const MISPLACED: ReadonlyMap<string, string> = new Map([
   ['service-ignore', 'set it as a label on the Service'],
 ])
 
-/** The search for a similar name is slow, and a pod can have thousands of annotations. */
+/** Maximum "did you mean" suggestions per pod. Computing one is slow, and a pod can have thousands of annotations. */
 const MAX_SUGGESTIONS = 10
 
 /** Formats the warning for an annotation that has no effect. @param name - without the prefix */

@@ -8,7 +8,7 @@ import { type Annotations, invalidAnnotation } from './annotations.ts'
 
 const NAME = 'envoy-extra-args'
 const ALIASES: Readonly<Record<string, string>> = { '-l': '--log-level', '-c': '--config-path' }
-/** With these flags, Envoy would not serve the pod. */
+/** Flags that are rejected, because Envoy would exit immediately or load the wrong bootstrap file. */
 const FORBIDDEN = ['--config-path', '--help', '-h', '--version', '--hot-restart-version']
 const REPEATABLE = '--stats-tag'
 const LOG_LEVELS = ['trace', 'debug', 'info', 'warning', 'warn', 'error', 'critical', 'off']
@@ -22,7 +22,9 @@ const WITH_VALUE =
   log-level log-path mode parent-shutdown-time-s restart-epoch service-cluster service-node service-zone socket-mode
   socket-path stats-tag`.split(/\s+/)
 
-/** A word of a shell command. JSON without spaces keeps its quotes, as it did when the text was split at spaces. */
+/**
+ * Matches one shell word. For backward compatibility, a JSON object without spaces is taken verbatim, with its quotes.
+ */
 const WORD = /\s*(?:(\{\S*\})(?=\s|$)|((?:[^\s'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+)(?=\s|$))/sy
 const QUOTED = /\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)"/gs
 
@@ -64,11 +66,11 @@ function extraFlags(annotations: Annotations): readonly (readonly string[])[] {
   return flags
 }
 
-/** Returns what Envoy expects instead of a flag's value; undefined if the value is valid. */
+/** Validates a flag's value. Returns a description of the expected value, or undefined if the value is valid. */
 function expectedValue(flag: string, value: string | undefined, isSwitch: boolean, needsValue: boolean) {
   if (value === undefined) return needsValue ? 'a value' : undefined
   if (isSwitch) return 'no value'
-  // Kubernetes replaces a variable when it starts the container.
+  // `$(VAR)` cannot be validated here, because Kubernetes expands it only when it starts the container.
   if (value.includes('$(')) return undefined
   if (flag === '--log-level' && !LOG_LEVELS.includes(value)) return `one of ${LOG_LEVELS.join(', ')}`
   if (flag === '--drain-strategy' && value !== 'gradual' && value !== 'immediate') return 'gradual or immediate'
@@ -77,7 +79,7 @@ function expectedValue(flag: string, value: string | undefined, isSwitch: boolea
 }
 
 /**
- * Returns Envoy's arguments. Of two uses of a flag the later one wins, so the annotation overrides `own`.
+ * Returns Envoy's arguments. If a flag is repeated, the last occurrence wins, so the annotation overrides `own`.
  *
  * @param own - the injector's flags, each followed by its value if it has one
  * @throws ANNOTATION_INVALID

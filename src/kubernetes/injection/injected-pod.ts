@@ -102,7 +102,7 @@ const STATUS_KEYS: readonly string[] = [
   ...[INJECTION_KEYS.exposedPaths, INJECTION_KEYS.listeners, INJECTION_KEYS.namespacesStatus],
 ]
 
-/** Drops what an earlier injection recorded, in case the manifest was copied from a running pod. */
+/** Removes the status annotations of an earlier injection, in case the manifest was copied from a running pod. */
 const withoutStatus = (annotations: Readonly<Record<string, string>> = {}) =>
   Object.fromEntries(Object.entries(annotations).filter(([key]) => !STATUS_KEYS.includes(key)))
 
@@ -146,7 +146,7 @@ function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOpti
     ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
     ...(listeners.length > 0 ? { [INJECTION_KEYS.listeners]: JSON.stringify(listeners) } : {}),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
-    // A namespaced pod's ports come from its Services.
+    // With Consul namespaces enabled, no default port is recorded, because the pod's Services determine its ports.
     ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {

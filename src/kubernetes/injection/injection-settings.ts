@@ -33,7 +33,7 @@ export const InjectionSettings = struct('InjectionSettings', {
   redirectorPort: int,
   /** Whether the cluster supports native sidecars (Kubernetes 1.29 and later). */
   nativeSidecars: bool,
-  /** Whether Envoy starts before the pod's own init containers. With `qualifiedNames`, that is always the default. */
+  /** Whether Envoy starts before the pod's own init containers. Implied by `qualifiedNames`. */
   sidecarFirst: bool,
   /** Whether the UIDs of the injected containers come from the range that OpenShift assigns to the namespace. */
   openshift: bool,

@@ -1,6 +1,6 @@
 /**
- * Points the kubelet's probes and lifecycle hooks at plaintext listeners of the sidecar, because transparent proxy
- * leaves only mTLS on the application's ports. No I/O.
+ * Points the kubelet's probes and lifecycle hooks at plaintext listeners of the sidecar, because with transparent proxy
+ * the application's ports accept only mTLS. No I/O.
  */
 import { GRPC_HEALTH_CHECK } from '#codec'
 import { PodListener } from '#mesh'
@@ -16,9 +16,11 @@ export interface RewrittenHandler {
   readonly field: keyof typeof FIRST_HANDLER_PORT
   /** The whole probe or hook after the rewrite. */
   readonly handler: Handler
-  /** A gRPC probe needs only an exposed path. */
+  /** The sidecar's plaintext listener for this probe or hook. Unset for a gRPC probe, which uses only `exposedPath`. */
   readonly listener?: PodListener
-  /** For probes. Servers of a release that has no pod listeners serve this path instead. */
+  /**
+   * The probe's `Expose.Paths` entry; unset for hooks. Older servers that do not support `listener` use this instead.
+   */
   readonly exposedPath?: { path: string; port: number; listenerPort: number; protocol: string }
 }
 
@@ -26,9 +28,11 @@ export interface RewrittenHandler {
 export interface RewriteOptions {
   /** The inbound ports that bypass the sidecar, or that the sidecar itself listens on. */
   readonly directPorts: readonly number[]
-  /** How long Envoy holds the request of a preStop hook. */
+  /** How long Envoy delays a preStop hook's HTTP request before forwarding it to the application. */
   readonly drainSeconds: number
-  /** Whether preStop hooks are rewritten. A pod with a postStart hook cannot start unless that hook is. */
+  /**
+   * Whether preStop hooks are rewritten. postStart hooks are always rewritten, since the pod could not start otherwise.
+   */
   readonly exposesPreStop: boolean
 }
 
@@ -40,7 +44,7 @@ export function handlersToRewrite({ spec }: InjectablePod, options: RewriteOptio
       const isHook = field === 'postStart' || field === 'preStop'
       const written = isHook ? container.lifecycle?.[field] : container[field]
       const action = written?.httpGet ?? (isHook ? undefined : (written?.tcpSocket ?? written?.grpc))
-      // With a host, the kubelet does not connect to the pod's address.
+      // Skip a handler that sets `host`, because the kubelet then connects to that host instead of the pod.
       if (written === undefined || action === undefined || ('host' in action && action.host)) return []
       const port = portOf([container, ...containers], action.port)
       const isDirect = options.directPorts.includes(port) && (isHook || written.tcpSocket !== undefined)
@@ -62,7 +66,8 @@ function rewrite(written: Handler, ports: { port: number; listenerPort: number }
     return { handler: { ...rest, grpc: { ...grpc, port: listenerPort } }, exposedPath }
   }
   if (!httpGet) {
-    // Envoy would accept the connection of a TCP probe even while the application is down.
+    // Convert a TCP probe to an HTTP probe. Envoy accepts connections itself, so a TCP probe would pass even while the
+    // application is down.
     return {
       handler: { ...rest, httpGet: { path: '/ready', port: listenerPort, scheme: 'HTTP' } },
       listener: PodListener.of({ kind: 'connect', ...ports, target: '/ready', delayMs: periodSeconds * 500 }),
@@ -88,7 +93,7 @@ const percentEncoded = (bytes: Buffer): string =>
 export function requestTarget(written: string): string {
   const [, path = '', query = ''] = /^(?:(?:[a-z][a-z\d+.-]*:)?\/\/[^/?#]+)?([^?#]*)(\?[^#]*)?/i.exec(written) ?? []
   const absolute = (text: string) => (text.startsWith('/') ? text : `/${text}`)
-  // The kubelet takes text that is not a valid URL as a path, including any `?`.
+  // The kubelet treats text that is not a valid URL as a path, including any `?`.
   if (/%(?![\da-f]{2})/i.test(path)) return absolute(percentEncoded(Buffer.from(written)))
   if (/^[\w.~!$&'()*+,;=:@[\]%/-]*$/.test(path)) return absolute(path) + query
   const decoded = Buffer.from(path)

@@ -17,7 +17,7 @@ import {
 } from './admission.ts'
 import type { InjectablePod } from './pods.ts'
 
-/** Well below the webhook's timeout of 10 seconds. */
+/** Timeout for reading a pod's Namespace, well below the webhook's timeout of 10 seconds. */
 const LOOKUP_TIMEOUT_MS = 2_000
 
 /** The inputs of admission that are the same in every namespace. */
@@ -36,7 +36,7 @@ export class PodAdmissions {
   }
 
   readonly admit = async (pod: InjectablePod, name: string): Promise<AdmissionResponse> => {
-    // Fast path: a pod that stays outside the mesh in any namespace does not wait for the lookup.
+    // Fast path: skip the Namespace lookup if no namespace label could cause this pod to be injected.
     const namespace = mayBeInjected(pod, name, this.#release) ? await this.#namespace(name) : undefined
     return admitPod(pod, name, this.#contextIn(namespace))
   }
@@ -54,8 +54,8 @@ export class PodAdmissions {
   }
 
   /**
-   * Asks the API server, because one `kubectl apply` often labels a namespace and creates its pods faster than the
-   * informer follows. The informer's copy is used while the API server does not answer.
+   * Reads a Namespace directly from the API server. The informer's cache can be stale, because a single `kubectl apply`
+   * often labels a namespace and creates its pods at once. Falls back to the cache if the request fails.
    *
    * @throws the lookup's error if the namespace is not cached either, so that the webhook's failure policy decides
    */

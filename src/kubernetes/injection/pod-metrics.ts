@@ -14,7 +14,7 @@ export interface MetricsEndpoint {
   readonly path: string
 }
 
-/** Returns the endpoint that the pod's own `prometheus.io` annotations name, if they ask for scraping. */
+/** Returns the metrics endpoint from the pod's `prometheus.io` annotations; undefined unless they enable scraping. */
 export function annotatedMetrics({
   metadata,
   spec,
@@ -28,8 +28,8 @@ export function annotatedMetrics({
 }
 
 /**
- * Whether the endpoint in the pod's own `prometheus.io` annotations is served without mTLS. Earlier releases kept it
- * behind mTLS, so a flat pod must ask for it.
+ * Whether the endpoint in the pod's own `prometheus.io` annotations is served without mTLS. Earlier Hanse versions
+ * required mTLS for that endpoint, so this is opt-in unless Consul namespaces are enabled.
  *
  * @throws ANNOTATION_INVALID
  */
@@ -38,7 +38,8 @@ export const exposesMetrics = ({ metadata }: InjectablePod, { qualifiedNames }: 
 
 /**
  * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's
- * `prometheus.io` annotations, so the endpoint that they named is merged by default if it may be exposed.
+ * `prometheus.io` annotations, so the originally annotated endpoint is merged by default, provided that
+ * exposesMetrics() is true.
  *
  * @param sidecar - the sidecar's own metrics port, and the port of the pod's service
  * @throws ANNOTATION_INVALID
@@ -51,7 +52,7 @@ export function mergedMetrics(
   const annotations = new Annotations(pod.metadata.annotations)
   const { metrics } = settings
   const found = exposesMetrics(pod, settings) ? annotatedMetrics(pod) : undefined
-  // Envoy would fetch its own port without end.
+  // Never merge from the sidecar's metrics port, because Envoy would scrape itself in an infinite loop.
   const own = found?.isTls === false && found.port !== sidecar.metricsPort ? found : undefined
   const isShown = annotations.bool('enable-metrics', metrics.enabled)
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)

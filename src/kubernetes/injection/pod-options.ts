@@ -76,12 +76,15 @@ export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNam
   return allowNamespaces?.includes('*') === true || allowNamespaces?.includes(namespace) === true
 }
 
-/** Whether a namespace's `connect-inject` label has an effect. Earlier releases ignored it, so it needs a setting. */
+/**
+ * Whether a namespace's `connect-inject` label has an effect. Opt-in, because earlier Hanse versions ignored the label.
+ */
 export const usesNamespaceLabel = ({ namespaceLabel, qualifiedNames }: InjectionSettings): boolean =>
   namespaceLabel || qualifiedNames
 
 /**
- * Whether a pod should be injected. The pod's annotation overrides the namespace's label, which overrides the setting.
+ * Whether a pod should be injected. The pod's annotation overrides the namespace's label, which overrides
+ * `connectInject.default`.
  *
  * @throws ANNOTATION_INVALID
  */
@@ -162,11 +165,17 @@ export function podOptions(
   }
 }
 
-/** The services that get an Envoy of their own. One Envoy serves all services of a namespaced pod. */
+/**
+ * The services that get an Envoy of their own. With Consul namespaces enabled, one Envoy serves all of a pod's
+ * services.
+ */
 export const sidecarServices = ({ services, isNamespaced }: PodOptions): readonly PodService[] =>
   isNamespaced ? services.slice(0, 1) : services
 
-/** @param isChecked - whether the values will reach the init container, which fails on an invalid one */
+/**
+ * Parses the `transparent-proxy-exclude-*` annotations.
+ * @param isChecked - validate strictly, because the values are passed to the init container, which fails on bad input
+ */
 function exclusionsOf(annotations: Annotations, isChecked: boolean): PodOptions['excluded'] {
   const [ports, userIds] = isChecked ? [PORTS, USER_IDS] : [{}, {}]
   const outboundCidrs = annotations.words('transparent-proxy-exclude-outbound-cidrs')
@@ -186,7 +195,10 @@ function isNetwork(text: string): boolean {
   return isIP(address) !== 0 && Number(length) <= (isIP(address) === 4 ? 32 : 128)
 }
 
-/** In the `default` namespace, a name with the separator would be a service of another namespace. */
+/**
+ * Rejects service names that contain `_` when Consul namespaces are enabled. A pod in `default` could otherwise call
+ * itself `shop_api` and impersonate the service `api` of namespace `shop`.
+ */
 function assertValidNames(services: readonly PodService[], isNamespaced: boolean): void {
   const forged = isNamespaced ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
   if (forged !== undefined)
@@ -215,7 +227,8 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = drainSecondsOf(pod, settings)
-  // Any client can call an exposed hook. Earlier releases kept it behind mTLS, so a flat pod must ask for it.
+  // Any client can call an exposed preStop hook. Earlier Hanse versions required mTLS for it, so exposing it is opt-in
+  // unless Consul namespaces are enabled.
   const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
   const rewrite = { directPorts, drainSeconds, exposesPreStop }
   const rewrittenHandlers = transparentProxy && overwrites ? handlersToRewrite(pod, rewrite) : []

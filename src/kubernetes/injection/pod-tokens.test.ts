@@ -96,6 +96,6 @@ test('podExists() compares name and UID, and sends only valid names to the API s
   assert.deepEqual([await exists('shop/web', '1'), await exists('shop/web', undefined, 'shop')], [true, true])
   assert.deepEqual([await exists('shop/web', '0'), await exists('shop/db')], [false, false])
   assert.equal(asked[0], 'shop metadata.name=web')
-  // An unknown answer must not count as a deleted pod.
+  // A failed lookup must not be treated as a deleted pod.
   await assert.rejects(exists('down/web'), /unreachable/)
 })

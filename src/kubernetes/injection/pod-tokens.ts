@@ -28,7 +28,7 @@ export interface PodLogin {
   readonly uid?: string
 }
 
-/** The pod that a token was issued to, if known: the pod that Kubernetes named, or else the one that the login named. */
+/** The pod that a token was issued to, if known. Prefers the pod that Kubernetes verified over the login metadata. */
 function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): PodLogin | undefined {
   if (bound !== null) return { pod: `${bound.Namespace}/${bound.Name}`, uid: bound.UID }
   const [, text] = DESCRIPTION.exec(Description) ?? []
@@ -50,7 +50,7 @@ function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): PodLogi
  */
 export async function podExists(api: KubeApi, { pod, uid }: PodLogin, only?: string): Promise<boolean> {
   const [namespace = '', name = ''] = pod.split('/')
-  // Anyone who can log in chooses these names.
+  // Validate the names first: they can come from login metadata, which the client controls.
   if (!isNamespaceName(namespace) || !POD_NAME.test(name) || (only ?? namespace) !== namespace) return false
   const { items } = await api.list<Pod>(PODS, namespace, { fieldSelector: `metadata.name=${name}` })
   return items.some(({ metadata }) => metadata.name === name && (uid === undefined || uid === metadata.uid))
@@ -86,9 +86,10 @@ export async function deleteOrphanedTokens(
 }
 
 /**
- * Deletes the tokens that got a service identity from the binding rule for flat names, which no longer exists. A flat
- * name now belongs to the `default` namespace. A token is kept if one of the user's binding rules could have granted
- * the identity, or for as long as the controller registers the token's pod as a flat pod of that name.
+ * After the migration to qualified names, deletes the tokens whose service identity came from the old flat-name binding
+ * rule. Such an identity now refers to a service in the `default` namespace. A token is retained in two cases:
+ * - One of the user's binding rules could have granted the identity.
+ * - The token's pod is still registered under that flat name.
  *
  * @throws the errors of the servers
  */
@@ -125,7 +126,8 @@ async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, s
     path: `/v1/catalog/connect/${segment(service)}`,
     kind: listOf(struct('Instance', { Node: string })),
   }
-  // A login without a pod-bound credential can name any pod. A namespaced pod never needs a service identity.
+  // Ignore pods that have qualified names. They never need a service identity, and a login without a pod-bound
+  // credential can falsely claim to come from such a pod.
   const filter = `ServiceMeta["${POD_UID_META}"] == "${login.uid}" and "${NAMESPACED_POD_META}" not in ServiceMeta`
   return (await client.get(instances, { query: { filter } })).length > 0
 }

@@ -109,7 +109,7 @@ function* handlerWarnings(pod: InjectablePod, options: PodOptions, settings: Inj
     if (!isHeld && httpGet !== undefined && !httpGet.host && needsMtls(options, portOf([container], httpGet.port)))
       yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or let any client call it with transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes`
     else if (!isHeld && !canDelayShutdown(container, seconds))
-      yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod ends: run it with "sh -c", or keep serving for ${seconds} seconds`
+      yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod terminates: run it with "sh -c", or keep serving for ${seconds} seconds`
   }
 }
 

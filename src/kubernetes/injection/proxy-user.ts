@@ -1,6 +1,6 @@
 /**
  * The UIDs of the injected containers. The redirection rules exempt Envoy's UID, so the outbound connections of an
- * application container with that UID would bypass the proxy, and the webhook rejects it. Admission sees only
+ * application container with that UID would bypass the proxy, and the webhook rejects such a pod. Admission sees only
  * `runAsUser`, not the USER of an image. No I/O.
  */
 import { kubernetesError } from '../errors.ts'
@@ -22,7 +22,7 @@ const UID_RANGE = 'openshift.io/sa.scc.uid-range'
 
 /**
  * Returns the last two UIDs of the namespace's range that the pod does not use. OpenShift gives the first UID to
- * containers that name none.
+ * containers that do not set `runAsUser`.
  *
  * @throws POD_NO_UID_RANGE
  */

@@ -5,7 +5,7 @@
 /** Ports of a pod's first sidecar. In a multi-service pod, each further sidecar adds one to these port numbers. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
 
-/** The first listener port for each way in which the kubelet calls a container. The container's index is added. */
+/** Base listener port for each kind of probe and lifecycle hook. A container uses the base port plus its index. */
 export const FIRST_HANDLER_PORT = {
   livenessProbe: 20_300,
   readinessProbe: 20_400,

@@ -1,6 +1,6 @@
 /**
- * How an injected pod ends. Callers learn of the termination a little later than the pod, so the application keeps
- * serving for `drainSeconds` before its own shutdown begins. No I/O.
+ * Graceful shutdown of injected pods. Callers learn of the termination a little later than the pod, so the application
+ * keeps serving for `drainSeconds` before its own shutdown begins. No I/O.
  */
 import { basename } from 'node:path'
 import { Annotations } from './annotations.ts'
@@ -12,7 +12,7 @@ const SHELLS: ReadonlySet<string> = new Set(['sh', 'bash', 'ash', 'dash'])
 
 const graceSecondsOf = ({ spec }: InjectablePod): number => spec.terminationGracePeriodSeconds ?? DEFAULT_GRACE_SECONDS
 
-/** Returns the delay before the application's shutdown. A pod without a grace period asks to be killed at once. */
+/** Returns the delay before the application's shutdown; 0 if the pod's `terminationGracePeriodSeconds` is 0. */
 export const drainSecondsOf = (pod: InjectablePod, { drainSeconds }: InjectionSettings): number =>
   graceSecondsOf(pod) > 0 ? drainSeconds : 0
 
@@ -28,8 +28,8 @@ function waitsAlready({ sleep, exec }: Handler, seconds: number): boolean {
 }
 
 /**
- * Returns the hook with the delay in front; undefined if the injector cannot add one. An image may have no shell, so
- * a command is only wrapped in the shell that it already names.
+ * Prepends a sleep to a preStop hook; undefined if that is not possible. An exec hook is wrapped only if it already
+ * runs a shell, because the image may not contain a shell otherwise.
  */
 function delayed(hook: Handler | undefined, seconds: number): Handler | undefined {
   if (hook !== undefined && waitsAlready(hook, seconds)) return hook
@@ -44,15 +44,18 @@ function delayed(hook: Handler | undefined, seconds: number): Handler | undefine
 export const canDelayShutdown = ({ lifecycle }: Container, seconds: number): boolean =>
   seconds === 0 || delayed(lifecycle?.preStop, seconds) !== undefined
 
-/** Delays an application container's shutdown with its preStop hook. Envoy delays an `httpGet` hook. */
+/**
+ * Delays an application container's shutdown with its preStop hook. An `httpGet` hook is left unchanged, because Envoy
+ * delays that request instead.
+ */
 export function withDrain(container: Container, seconds: number): Container {
   const preStop = seconds === 0 ? undefined : delayed(container.lifecycle?.preStop, seconds)
   return preStop === undefined ? container : { ...container, lifecycle: { ...container.lifecycle, preStop } }
 }
 
 /**
- * Returns how long an Envoy that is a regular container keeps running; undefined if the annotation names no such time.
- * Earlier releases ignored the annotation, so an invalid value does not reject the pod.
+ * Returns the annotated shutdown grace period for an Envoy that is not a native sidecar; undefined if the annotation is
+ * missing or invalid. Earlier releases ignored the annotation, so an invalid value does not reject the pod.
  */
 export function sidecarShutdownSeconds({ metadata }: InjectablePod): number | undefined {
   const text = new Annotations(metadata.annotations).text('sidecar-proxy-lifecycle-shutdown-grace-period-seconds')
@@ -68,7 +71,8 @@ export function sidecarPreStop(pod: InjectablePod, admin: number, settings: Inje
   const request =
     'POST /drain_listeners?graceful&inboundonly&skip_exit HTTP/1.1\\r\\nHost: pod\\r\\nContent-Length: 0\\r\\nConnection: close\\r\\n\\r\\n'
   const drain = `exec 3<>/dev/tcp/127.0.0.1/${admin} && printf '${request}' >&3 && cat <&3`
-  // The kubelet stops a regular container as soon as its hook returns, but a native sidecar after the application.
+  // Sleep only if Envoy is a regular container, which the kubelet stops as soon as the hook returns. A native sidecar
+  // is stopped after the application anyway.
   const seconds = settings.nativeSidecars ? 0 : (sidecarShutdownSeconds(pod) ?? 0)
   return { exec: { command: ['bash', '-c', seconds === 0 ? drain : `${drain}; sleep ${seconds}`] } }
 }

@@ -10,7 +10,7 @@ import { type Annotations, invalidAnnotation } from './annotations.ts'
 /** An explicit upstream, which the pod calls on a localhost port. */
 export interface PodUpstream {
   readonly kind: 'service' | 'prepared_query'
-  /** The name in the catalog, which is a qualified name for a namespaced pod. */
+  /** The name in the catalog. Namespace-qualified if the pod was injected with Consul namespaces enabled. */
   readonly name: string
   /** The name as written in the annotation, without its namespace. */
   readonly shortName: string
@@ -19,7 +19,7 @@ export interface PodUpstream {
   readonly port: number
 }
 
-/** How a namespaced pod names its upstreams. */
+/** How upstream names are qualified when Consul namespaces are enabled. */
 export interface UpstreamNaming {
   /** The pod's namespace, which is the default for its upstreams. */
   readonly namespace: string
@@ -33,7 +33,8 @@ const NAMESPACED_FORM =
   'NAME[.NAMESPACE]:PORT[:DATACENTER], prepared_query:NAME:PORT or NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT'
 
 /**
- * @param naming - undefined for a pod that is not namespaced
+ * Parses a pod's upstreams annotation.
+ * @param naming - undefined if the pod was injected without Consul namespaces
  * @throws ANNOTATION_INVALID
  */
 export const upstreamsOf = (annotations: Annotations, naming?: UpstreamNaming): readonly PodUpstream[] =>

@@ -1,5 +1,5 @@
 /**
- * Turns ServiceExports into the records for the servers, and into their conditions. No I/O.
+ * Converts ServiceExport objects to the records that the Hanse servers store, and computes their conditions. No I/O.
  */
 import { ExportedPort, type ExportedSlice, encode, type MultiClusterServices, ServiceExport } from '#codec'
 import { exportIdOf, isEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
@@ -10,7 +10,7 @@ import type { Condition, ExportableService, PortSpec, ServiceExportObject, Slice
 const DEFAULT_AFFINITY_SECONDS = 10_800
 export const EXPORT_CONDITION_TYPES = ['Valid', 'Ready', 'Conflict']
 
-/** An export is either published as `record`, or has the conditions `refusal`. */
+/** The plan for one ServiceExport: either a `record` to publish, or `refusal` conditions that explain its rejection. */
 export type ExportPlan = { readonly object: ServiceExportObject } & (
   | { readonly record: ServiceExport; readonly refusal?: undefined }
   | { readonly record?: undefined; readonly refusal: readonly Condition[] }
@@ -18,7 +18,7 @@ export type ExportPlan = { readonly object: ServiceExportObject } & (
 
 export interface ExportContext {
   isInMesh(namespace: string): boolean
-  /** These take the `namespace/name` of a Service. */
+  /** In `serviceOf` and `slicesOf`, `key` is the Service's `namespace/name`. */
   serviceOf(key: string): ExportableService | undefined
   slicesOf(key: string): readonly SliceObject[]
 }
@@ -101,11 +101,12 @@ function planExport(object: ServiceExportObject, context: ExportContext): Export
   const problem = serviceExportProblem(bare)
   if (problem !== undefined) return invalid('Invalid', `The Service cannot be exported: ${problem}.`)
   const whole = { ...bare, ...endpointsOf(context.slicesOf(keyOf(object)), SERVICE_EXPORT_LIMITS.endpoints) }
-  // Hand-made EndpointSlices must not withdraw the export: its virtual IP works without endpoints.
+  // If a manually created EndpointSlice is invalid, export the Service anyway and omit the endpoints: its virtual IP
+  // works without endpoints.
   return { object, record: serviceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
 }
 
-/** An amount that the namespaces share. */
+/** A quota with a cluster-wide limit and a per-namespace limit. */
 class Quota {
   readonly #perNamespace: number
   readonly #used = new Map<string, number>()
@@ -116,7 +117,7 @@ class Quota {
     this.#perNamespace = perNamespace
   }
 
-  /** @returns false, and takes nothing, if the amount does not fit */
+  /** Consumes part of the quota. @returns false, without consuming anything, if a limit would be exceeded */
   take(namespace: string, amount: number): boolean {
     const used = (this.#used.get(namespace) ?? 0) + amount
     if (amount > this.#free || used > this.#perNamespace) return false
@@ -129,7 +130,10 @@ class Quota {
 const withoutEndpoints = (record: ServiceExport): ServiceExport =>
   record.Slices?.length ? { ...record, Slices: null, EndpointsOmitted: true } : record
 
-/** Plans all exports. At a limit, the newest ones lose their endpoints, and only then are refused. */
+/**
+ * Plans all exports. If the size limit is reached, endpoints are omitted from the newest exports first. An export is
+ * rejected only if it exceeds a limit even without endpoints.
+ */
 export function planExports(objects: readonly ServiceExportObject[], context: ExportContext): readonly ExportPlan[] {
   const { exports: limit, exportsPerNamespace, totalBytes, bytesPerNamespace } = SERVICE_EXPORT_LIMITS
   const [count, bytes] = [new Quota(limit, exportsPerNamespace), new Quota(totalBytes, bytesPerNamespace)]
@@ -144,7 +148,7 @@ export function planExports(objects: readonly ServiceExportObject[], context: Ex
       return refused(`A cluster's exports can have ${totalBytes} bytes, and a namespace's ${bytesPerNamespace}.`)
     return plan
   })
-  // Only a headless Service needs its endpoints to be called.
+  // Give headless Services the remaining space first, because they cannot be called without their endpoints.
   const headlessFirst = plans
     .flatMap(({ record }) => record ?? [])
     .sort((a, b) => Number(b.Headless) - Number(a.Headless))
@@ -158,7 +162,7 @@ export function planExports(objects: readonly ServiceExportObject[], context: Ex
   )
 }
 
-/** The same text for equal records, whether a list is empty or null. */
+/** Serializes an export for comparison and size checks, treating an empty list and null as equal. */
 export const textOf = (record: ServiceExport): string =>
   Buffer.from(encode(ServiceExport, { ...record, Ports: record.Ports ?? [] })).toString('latin1')
 
@@ -169,13 +173,13 @@ export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined
 }
 
 const NOT_SHARED =
-  'Only this cluster imports the Service so far. If that lasts, this datacenter has left the federation, the primary datacenter is unreachable or runs Consul or an earlier Hanse release, or the exports exceed the size of the federation state.'
+  'Only this cluster imports the Service so far. If this persists, the possible causes are: this datacenter has left the federation; the primary datacenter is unreachable; the primary runs Consul or an earlier Hanse release; or the exports exceed the size limit of the federation state.'
 const NOT_GRANTED =
-  'Only this cluster imports the Service. This datacenter has joined by invitation, so the others ignore its export until you grant it the service with `hanse federation grant` in the primary datacenter.'
+  'Only this cluster imports the Service. This datacenter has joined by invitation, so other datacenters ignore the export. To allow the export, run `hanse federation grant` for this service in the primary datacenter.'
 
 /**
  * Returns a function that gives an export's conditions.
- * @param servers - undefined while the servers are unreachable, which says nothing about what they have
+ * @param servers - the servers' state; undefined while they are unreachable, in which case `Ready=True` is retained
  */
 export function exportConditions(
   servers: MultiClusterServices | undefined,

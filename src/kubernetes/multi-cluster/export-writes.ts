@@ -12,13 +12,16 @@ export const MULTI_CLUSTER_SERVICES = { path: '/v1/internal/multi-cluster-servic
 export interface ExportChanges {
   readonly puts: readonly ServiceExport[]
   readonly deletes: readonly string[]
-  /** The new value of the servers' setting, if it has to change. */
+  /** Whether to enable or disable Multi-Cluster Services on the servers; undefined for no change. */
   readonly enabled: boolean | undefined
-  /** Whether more than endpoints have changed. */
+  /** Whether anything other than endpoints has changed. Endpoint-only changes are rate-limited. */
   readonly isUrgent: boolean
 }
 
-/** @param wanted - undefined if the cluster does not take part */
+/**
+ * Diffs the desired exports against the stored exports.
+ * @param wanted - undefined if Multi-Cluster Services are disabled in this cluster
+ */
 export function exportChanges(
   servers: MultiClusterServices,
   wanted: readonly ServiceExport[] | undefined,
@@ -38,7 +41,7 @@ export function exportChanges(
   return { puts, deletes, enabled, isUrgent: hasNewProperties || deletes.length > 0 || enabled !== undefined }
 }
 
-/** @throws the servers' errors */
+/** Sends export changes to the servers in batches. @throws the servers' errors */
 export async function writeExports(client: HttpClient, { puts, deletes, enabled }: ExportChanges): Promise<void> {
   const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
   const send = (body: object) => client.expect('PUT', MULTI_CLUSTER_SERVICES.path, { body })
@@ -53,21 +56,23 @@ export async function writeExports(client: HttpClient, { puts, deletes, enabled 
     batch.push(ServiceExport.toJson(record))
     bytes += size
   }
-  // The setting comes last, so that servers that have lost their data never present a part of the exports as all.
+  // Send `Enabled` with the last batch. Servers that are being refilled after data loss would otherwise report an
+  // incomplete list of exports as complete.
   const Settings = enabled === undefined ? null : { Enabled: enabled }
   if (batch.length > 0 || Settings !== null) await send({ Put: batch, Settings })
 }
 
 /**
  * Withdraws the exports of a cluster in which Multi-Cluster Services have been turned off.
- * @param hasToken - false if the chart does not manage ACLs. Servers that enforce them have then accepted no export.
+ * @param hasToken - false if the chart does not manage ACLs. A 403 is then ignored, because servers that enforce ACLs
+ *   cannot have accepted any export from this controller.
  * @throws the servers' errors
  */
 export async function withdrawExports(client: HttpClient, hasToken: boolean): Promise<void> {
   const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES.path).catch((error: unknown) => {
     if (hasToken || !(error instanceof HanseError) || error.facts['statusCode'] !== 403) throw error
   })
-  // Servers of an earlier release lack the route, and have nothing to withdraw.
+  // Servers of an earlier release lack this HTTP endpoint, and have nothing to withdraw.
   if (response === undefined || response.status === 404) return
   await writeExports(client, exportChanges(client.decode(MULTI_CLUSTER_SERVICES, response), undefined))
 }

@@ -6,7 +6,10 @@ import type { ExportedPort, ServiceImport } from '#codec'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { IMPORTED_BY_LABEL, type ObjectWithConditions, withConditions } from './objects.ts'
 
-/** List the keys that the exports have set, so that the controller removes none that someone else has added. */
+/**
+ * Annotations that record which label and annotation keys were copied from the ServiceExports. The controller removes
+ * only those keys, and never keys that someone else added.
+ */
 const EXPORTED_KEYS = { labels: 'hanse/exported-labels', annotations: 'hanse/exported-annotations' } as const
 const MANAGED_BY = 'multi-cluster-services.hanse'
 
@@ -24,7 +27,7 @@ const portsOf = (ports: readonly ExportedPort[] | null, unnamed: object) =>
     ...(AppProtocol === '' ? {} : { appProtocol: AppProtocol }),
   }))
 
-/** @param owner - the value of IMPORTED_BY_LABEL */
+/** Builds the merge patch for a ServiceImport. @param owner - the value of IMPORTED_BY_LABEL */
 export function serviceImportOf(merged: ServiceImport, owner: string, live: KubeObject | undefined): WantedObject {
   const exported = (field: keyof typeof EXPORTED_KEYS, values: ServiceImport['Labels']) => {
     const before = live?.metadata.annotations?.[EXPORTED_KEYS[field]]?.split(',') ?? []
@@ -71,7 +74,10 @@ export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions
   }
 }
 
-/** The slices lack the label `kubernetes.io/service-name`, so kube-proxy and cluster DNS ignore them. */
+/**
+ * Builds the EndpointSlices of a ServiceImport. They omit the label `kubernetes.io/service-name`, so kube-proxy and
+ * cluster DNS ignore them.
+ */
 export function slicesOf(
   { Name, Namespace, Sources }: ServiceImport,
   owner: string,

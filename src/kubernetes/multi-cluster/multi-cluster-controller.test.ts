@@ -1,5 +1,5 @@
 /**
- * Tests the controller against a real server: from a ServiceExport to the ServiceImport, and back to nothing.
+ * Tests the controller against a real server: a ServiceExport creates a ServiceImport, and deleting it cleans up.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -30,14 +30,14 @@ import {
   withConditions,
 } from './objects.ts'
 
-/** Every datacenter receives each change, so changes of endpoints alone are published at most this often. */
+/** Minimum interval between publishing endpoint-only changes, because each change is sent to every datacenter. */
 export const ENDPOINT_INTERVAL_MS = 2_000
 const RETRY = { minMs: 200, maxMs: 2_000 }
 
 export interface MultiClusterOptions {
   readonly datacenter: string
   readonly isInMesh: (namespace: string) => boolean
-  /** Returns a client of this datacenter's servers, once one can log in. */
+  /** Returns a client of this datacenter's servers, waiting until ACL login works. */
   readonly client: () => Promise<HttpClient>
   /** Called when the exports may have to be reconciled. */
   readonly onExportChange: () => void
@@ -55,12 +55,14 @@ export class MultiClusterController {
   readonly #slices: Informer<SliceObject>
   readonly #ownSlices: Informer<KubeObject>
   readonly #namespaces: Informer<KubeObject>
-  /** What the servers have; undefined while that is not known. */
+  /**
+   * The exports and imports stored on the servers; undefined before the first response and while the watch is failing.
+   */
   #servers: MultiClusterServices | undefined
   #serverError: unknown
   #writtenMs = Number.NEGATIVE_INFINITY
   #delayed: Timer | undefined
-  /** The ServiceImports of other implementations that have been logged. */
+  /** ServiceImports that Hanse did not create and has already warned about, so that each warning is logged once. */
   #foreign: ReadonlySet<string> = new Set()
 
   constructor(options: MultiClusterOptions, dependencies: InformerDependencies) {
@@ -75,7 +77,7 @@ export class MultiClusterController {
       dependencies,
     )
     this.#imports = new DiscoveredInformer({ resource: SERVICE_IMPORTS, versions, onChange }, dependencies)
-    // Most Services are not exported, and their changes start no run.
+    // Reconcile only when an exported Service changes, since most Services are not exported.
     const exported = (serviceKey: (object: KubeObject) => string) => ({
       filter: ({ metadata }: KubeObject) => isInMesh(metadata.namespace ?? ''),
       onChange: () => {},
@@ -179,7 +181,8 @@ export class MultiClusterController {
   async reconcileImports(): Promise<void> {
     await Promise.all([this.#imports.ready, this.#ownSlices.ready, this.#namespaces.ready])
     const { resource } = this.#imports
-    // Servers that are unreachable, or have lost their data, do not know that an export has been withdrawn.
+    // Change nothing while the servers are unreachable or have lost their data: a missing export then does not mean
+    // that the export was withdrawn.
     if (resource === undefined || !this.#servers?.Enabled) return
     const live = new Map(this.#imports.all.map((object) => [keyOf(object), object]))
     const isOwn = ({ metadata }: KubeObject) => metadata.labels?.[IMPORTED_BY_LABEL] === this.#owner
@@ -219,7 +222,7 @@ export class MultiClusterController {
 
   #reportForeign(keys: readonly string[]): void {
     for (const serviceImport of keys.filter((key) => !this.#foreign.has(key))) {
-      const remedy = 'delete it, and the controller creates its own'
+      const remedy = 'delete the ServiceImport, so that the controller can recreate and manage it'
       this.#dependencies.log.warn('left a ServiceImport unchanged that Hanse did not create', { serviceImport, remedy })
     }
     this.#foreign = new Set(keys)

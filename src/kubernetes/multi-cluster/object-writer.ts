@@ -9,7 +9,7 @@ import type { KubeApi, KubeObject, Resource } from '../api/kube-api.ts'
 import { keyOf } from '../registration/trimmed-objects.ts'
 import type { WantedObject } from './import-objects.ts'
 
-/** The object has been deleted or changed. Its informer reports that, which starts another run. */
+/** HTTP status codes for a write to a deleted or changed object. Safe to ignore: the informer triggers another run. */
 const OUTDATED: readonly unknown[] = [404, 409]
 
 const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
@@ -25,7 +25,9 @@ function isApplied(patch: unknown, value: unknown): boolean {
 
 export class ObjectWriter {
   readonly #api: KubeApi
-  /** The patches that changed nothing in a cached object, because its CRD lacks some of their fields. */
+  /**
+   * Patches that had no effect because the installed CRD lacks their fields. Remembered so that they are not resent.
+   */
   readonly #ineffective = new WeakMap<KubeObject, Map<string, string>>()
 
   constructor(api: KubeApi) {
@@ -33,7 +35,8 @@ export class ObjectWriter {
   }
 
   /**
-   * @param live - the cached object; the write fails if that is outdated, so no one else's object is changed
+   * Creates or patches an object.
+   * @param live - the cached object. The write fails if the cache is stale, so it cannot modify another owner's object.
    * @returns the current object; undefined if the cache is outdated
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
@@ -47,7 +50,7 @@ export class ObjectWriter {
     return this.#api.create(resource, object)
   }
 
-  /** @throws KUBE_STATUS, KUBE_UNREACHABLE */
+  /** Patches an object's status if it has changed. @throws KUBE_STATUS, KUBE_UNREACHABLE */
   async putStatus(resource: Resource, live: KubeObject, status: object): Promise<void> {
     await this.#patch(resource, live, { status }, 'status')
   }
@@ -59,7 +62,7 @@ export class ObjectWriter {
     subresource: string,
   ): Promise<T | undefined> {
     if (isApplied(patch, live)) return live
-    // A condition that the CRD prunes would get a new time in each run.
+    // Compare patches without `lastTransitionTime`: if the CRD prunes a condition, each run gives it a new timestamp.
     const text = JSON.stringify(patch, (key, value) => (key === 'lastTransitionTime' ? undefined : value))
     const ineffective = this.#ineffective.get(live) ?? new Map<string, string>()
     if (ineffective.get(subresource) === text) return live
@@ -76,7 +79,7 @@ export class ObjectWriter {
     }
   }
 
-  /** Deletes the objects whose `namespace/name` is not in `wanted`. @returns one function for each deletion */
+  /** Returns a delete function for each object whose `namespace/name` is not in `wanted`. */
   deletions(resource: Resource, live: readonly KubeObject[], wanted: ReadonlySet<string>): (() => Promise<unknown>)[] {
     return live
       .filter((object) => !wanted.has(keyOf(object)) && object.metadata.deletionTimestamp === undefined)
@@ -89,7 +92,7 @@ export class ObjectWriter {
 }
 
 /**
- * Runs all writes, so that one namespace's quota or admission policy does not hold back the others.
+ * Runs all writes even if some fail, so that one namespace's quota or admission policy does not hold back the others.
  * @throws the first error
  */
 export async function runAll(writes: readonly (() => Promise<unknown>)[]): Promise<void> {

@@ -104,8 +104,8 @@ export const serviceKeyOf = ({ metadata }: KubeObject): string =>
   `${metadata.namespace ?? ''}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`
 
 /**
- * Returns an object's conditions with those of `own` types replaced. A condition whose status is unchanged retains its
- * `lastTransitionTime`.
+ * Returns an object's conditions, replacing each condition whose type is listed in `own`. A condition whose status is
+ * unchanged retains its `lastTransitionTime`.
  */
 export function withConditions(
   { metadata, status }: ObjectWithConditions,

@@ -30,11 +30,11 @@ export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
 
 /** What update() needs to know about the servers. */
 export interface ServerState {
-  /** Undefined without ACLs. */
+  /** The ACL permissions that each ServiceAccount gets at login; undefined if ACLs are disabled. */
   readonly rights: NamespaceLogins['rights'] | undefined
-  /** The flat names under which the catalog has a pod that is not namespaced. */
+  /** Returns a pod's registered service names, if the pod was injected without Consul namespaces. */
   flatNamesOf(uid: string): readonly string[]
-  /** @param key - `namespace/name` of a Service */
+  /** Returns a Service's stored records. @param key - the Service's `namespace/name` */
   recordsOf(key: string): readonly KubernetesService[]
 }
 
@@ -54,12 +54,12 @@ export class ClusterModel {
   readonly #pods = new Map<string, MeshPod>()
   /** Pod UIDs by `namespace/address`. A stopped pod may still report an address that a new pod already has. */
   readonly #podsByAddress = new SetMap<string>()
-  /** By pod UID. The `warning` of a plan without instances says why the pod is rejected. */
+  /** Plans by pod UID. A rejected pod has a plan with no instances, and the reason in `warning`. */
   readonly #plans = new Map<string, PodPlan>()
   readonly #members = new SetMap<PodPlan>()
-  /** For each case-folded service name, the plans that have it, by namespace. */
+  /** For each case-folded service name, the plans of the pods that use the name, grouped by namespace. */
   readonly #holders = new Map<string, SetMap<PodPlan>>()
-  /** The names whose pods have a named port for their namespace. */
+  /** Service names used in several namespaces. Their pods get a per-namespace named port (see namespacePortName()). */
   readonly #shared = new Set<string>()
   readonly #noLongerShared = new Set<string>()
   readonly #outcomes = new Map<string, ServiceOutcome>()
@@ -119,7 +119,8 @@ export class ClusterModel {
   }
 
   readonly onAccount = (now: KubeObject | undefined, before: KubeObject | undefined): void => {
-    // A pod keeps its ACL token, so it may keep the name in a deleted account's `service-name` annotation.
+    // Remember a deleted ServiceAccount. Its running pods still have valid ACL tokens, so they may continue to use the
+    // name from the account's `service-name` annotation.
     if (now === undefined) return void (before && this.#deletedAccounts.add(before))
     const { namespace = '', name } = now.metadata
     this.#accounts.set(namespace, (this.#accounts.get(namespace) ?? new Map()).set(name, now))
@@ -132,7 +133,7 @@ export class ClusterModel {
     }
   }
 
-  /** Undefined for a deleted pod. */
+  /** Returns a pod's registration plan; undefined if the pod has been deleted. */
   planOf(uid: string): PodPlan | undefined {
     return this.#plans.get(uid)
   }
@@ -151,8 +152,8 @@ export class ClusterModel {
   }
 
   /**
-   * Takes the namespace ports off the pods whose name is no longer shared. Call this once no stored record refers to
-   * those ports.
+   * Removes the per-namespace named ports from pods whose service name is no longer used in several namespaces. Call
+   * this once no stored record refers to those ports.
    *
    * @returns whether another update() is needed
    */
@@ -183,7 +184,7 @@ export class ClusterModel {
     }
   }
 
-  /** The result is a new object only if it may have changed. */
+  /** The namespaces of each service's pods. The same Map instance is returned until its contents may have changed. */
   get namespaces(): ServiceNamespaces {
     return this.#namespaces
   }
@@ -228,7 +229,10 @@ export class ClusterModel {
     return { pods, services }
   }
 
-  /** Services and ServiceAccounts change rarely, so one pass over the pods for each batch of changes is cheap enough. */
+  /**
+   * Marks the pods that need replanning after Services or ServiceAccounts change. Those objects change rarely, so one
+   * pass over the pods for each batch of changes is cheap enough.
+   */
   #findAffectedPods(isEveryPod: boolean): void {
     if (!isEveryPod && this.#changedServices.length === 0 && this.#changedAccounts.size === 0) return
     const changed = new ServiceIndex(this.#changedServices)
@@ -236,7 +240,8 @@ export class ClusterModel {
     const accountNamespaces = new Set([...this.#changedAccounts].map((key) => key.split('/')[0]))
     for (const [uid, { pod, instances }] of this.#plans) {
       const { namespace, annotations } = pod.metadata
-      // These pods' names and health depend on which Services exist, and not only on those that select them.
+      // A pod that is rejected or belongs to no Service can be affected by any Service in its namespace, because the
+      // pod's name and health depend on which Service names exist.
       const dependsOnNames = () =>
         instances.length === 0 || instances.some(({ memberships }) => memberships.length === 0)
       const isAffected =
@@ -259,7 +264,7 @@ export class ClusterModel {
     try {
       if (!isNamespaceAllowed(namespace, settings)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace })
       if (!isRegistrable(pod)) return none
-      // The earlier plan counts too, in case the servers have lost their data.
+      // Treat the names in the pod's previous plan as registered too, in case the servers have lost their data.
       const before = this.#plans.get(uidOf(pod))
       const planned = before?.isNamespaced === false ? before.instances.map(({ name }) => name) : []
       const rules = podNameRules(pod, {

@@ -43,7 +43,7 @@ const nodeKeys = (node: string, id: string): readonly string[] => [
 export class InstanceIds {
   /** The IDs of each pod, by pod UID. */
   readonly #ids = new Map<string, readonly { readonly slot: string; readonly node: string; readonly id: string }[]>()
-  /** The pairs of node and ID that pods' application instances have. Each also takes the ID of its sidecar. */
+  /** The `node/ID` of every pod's application instance. Each entry implicitly reserves the matching sidecar ID too. */
   readonly #taken = new Set<string>()
   #foreign: ReadonlySet<string> = new Set()
   readonly #gatewayPrefix: string

@@ -29,7 +29,7 @@ export interface PodLogin {
   readonly datacenter: string
   /** The binding rule defined by the Helm values. */
   readonly rule: ACLBindingRule
-  /** Selects the ServiceAccounts that namespaced pods may log in with; empty for all. */
+  /** Selects the ServiceAccounts that pods may log in with when Consul namespaces are enabled; empty for all. */
   readonly podSelector: string
   /** A client that may read ACL objects. */
   readonly client: () => HttpClient
@@ -58,6 +58,7 @@ export class LoginPermissions {
   }
 
   /**
+   * Reads a new snapshot from the servers.
    * @param before - the previous snapshot, whose unchanged policies are reused
    * @returns `before` if nothing has changed
    * @throws the client's errors
@@ -97,7 +98,7 @@ export class LoginPermissions {
     return isAllowed
   }
 
-  /** Whether a namespaced pod can log in with the ServiceAccount. */
+  /** Whether the pod binding rule, which applies when Consul namespaces are enabled, matches the ServiceAccount. */
   allowsPodLogin(account: KubeObject): boolean {
     return matchingRules([this.#podRule], identityOf(account), KUBERNETES_IDENTITY_SCHEMA).length > 0
   }

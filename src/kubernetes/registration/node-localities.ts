@@ -8,7 +8,7 @@ import { NODES } from '../api/resources.ts'
 
 const REGION_LABEL = 'topology.kubernetes.io/region'
 const ZONE_LABEL = 'topology.kubernetes.io/zone'
-/** A Node lists its container images, so a page of them is large. */
+/** A small page size, because Node objects are large: each lists all of its container images. */
 const NODES_PER_PAGE = 100
 
 /** The `Locality` of a service registration. */
@@ -45,7 +45,7 @@ export class NodeLocalities {
     return this.#nodes.ready
   }
 
-  /** Undefined for an unknown node, and for one without topology labels. */
+  /** Returns a node's region and zone; undefined if the node is unknown or has no topology labels. */
   of(node: string): NodeLocality | undefined {
     return localityOf(this.#nodes.get(node))
   }

@@ -40,7 +40,7 @@ export interface PodRegistrationSettings {
 /** The ServiceAccounts of a pod's namespace, and the ACL permissions that each account gets at login. */
 export interface NamespaceLogins {
   readonly rights: Pick<LoginPermissions, 'allows' | 'allowsPodLogin'>
-  /** By name. */
+  /** The namespace's ServiceAccounts, by name. */
   readonly accounts: ReadonlyMap<string, KubeObject>
 }
 
@@ -73,23 +73,24 @@ export function reservedNameReason(service: string, reservedNames: readonly stri
   return undefined
 }
 
-/** What decides the names that a pod may use. */
+/** The inputs that determine which service names a pod may register. */
 export interface NameContext {
   readonly settings: Pick<InjectionSettings, 'qualifiedNames' | 'nameMigration'>
   readonly reservedNames?: readonly string[]
-  /** Undefined without ACLs. */
+  /** The ServiceAccounts of the pod's namespace and their permissions; undefined if ACLs are disabled. */
   readonly logins?: NamespaceLogins | undefined
-  /** The flat names under which the catalog already has the pod. */
+  /** The flat names under which the pod is already registered in the catalog. */
   readonly registeredNames?: readonly string[]
 }
 
-/** The names that one pod may use. A denial is an error for the pod's Event. */
+/** Checks which service names one pod may register. A denial is returned as an Error, to be reported in a pod Event. */
 export interface NameRules {
   /** The name of the pod's ServiceAccount, or the account's `service-name` annotation. */
   readonly accountService: string
   isReserved(service: string): boolean
   flatDenial(services: readonly string[]): Error | undefined
   /**
+   * Returns why the pod may not register a service in its namespace; undefined if it may.
    * @param name - without the namespace
    * @param belongsToOthers - whether a Service with this name exists and does not select the pod
    */
@@ -116,7 +117,10 @@ export function podNameRules(pod: InjectablePod, context: NameContext): NameRule
     return `${whose} write permission for the service "${service}"`
   }
 
-  /** With qualified names, a flat name belongs to the `default` namespace or, if it contains `_`, to any namespace. */
+  /**
+   * Whether a new flat name would impersonate another namespace's service. Once Consul namespaces are enabled, `api`
+   * means a service in `default`, and `shop_api` means a service in `shop`.
+   */
   const isForeign = (service: string): boolean =>
     settings.qualifiedNames &&
     !registeredNames.includes(service) &&

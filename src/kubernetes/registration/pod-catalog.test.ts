@@ -1,5 +1,5 @@
 /**
- * Tests that a pod or registration of one tenant neither keeps services that it has left nor disturbs other pods.
+ * Tests tenant isolation: a pod cannot stay registered for a service that it has left, and cannot affect other pods.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

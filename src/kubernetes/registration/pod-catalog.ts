@@ -18,9 +18,12 @@ import { NAMESPACED_POD_META, type Registration } from './pod-instances.ts'
 
 /** Service meta key with a hash of the registration, used to detect whether an update is needed. */
 const CONTENT_HASH_META = 'hanse-content'
-/** The servers' limit. Only a pod with dozens of names in `connect-service` needs more than one transaction. */
+/**
+ * The servers' limit on operations per transaction. Only a pod with dozens of names in `connect-service` needs more
+ * than one transaction.
+ */
 const MAX_TXN_OPERATIONS = 128
-/** The servers' default limit on a transaction. */
+/** Maximum JSON size of one pod's registrations: the servers' default size limit for a transaction. */
 const MAX_POD_CHARACTERS = 512 * 1024
 const TXN_REQUEST = { method: 'PUT', path: '/v1/txn' }
 const CONFLICT = 409
@@ -52,7 +55,7 @@ interface RegisteredInstance {
   /** The hash of the registration; empty if unknown. */
   readonly content: string
   readonly service: string
-  /** Whether the instance is the application of a pod that is not namespaced. */
+  /** True for an application instance (not a sidecar) of a pod that was injected without Consul namespaces. */
   readonly isFlat: boolean
 }
 
@@ -81,7 +84,7 @@ const deletionOf = ({ node, id }: RegisteredInstance) => ({
 export class PodCatalog {
   /** The instance IDs assigned to pods. */
   readonly ids: InstanceIds
-  /** By pod UID. */
+  /** The instances in the catalog, by pod UID. */
   #registered = new Map<string, readonly RegisteredInstance[]>()
   /** Nodes that had no services at the last read. */
   #empty: ReadonlySet<string> = new Set()
@@ -121,7 +124,8 @@ export class PodCatalog {
         Meta?.['managed-by'] === POD_MANAGED_BY && Kind !== 'api-gateway' ? 'ofPods' : 'others',
       )
       for (const { ID } of others) foreign.push({ node, id: ID })
-      // A list counts only for its own pod, because any service can register a sidecar that lists another pod's IDs.
+      // Key each sidecar's list of additional proxies by its pod UID. Any service can register a sidecar that lists
+      // another pod's proxy IDs, and such a list must not affect that other pod.
       const listed = new Set(
         ofPods.flatMap(({ Meta, Proxy: { Config } }) =>
           [Config?.[ADDITIONAL_PROXIES_CONFIG] ?? []]
@@ -133,7 +137,7 @@ export class PodCatalog {
         const { ID, Kind, Port, Meta, Proxy: proxy } = service
         const uid = Meta?.[POD_UID_META] ?? ''
         const instance = instanceOf(node, service)
-        // Keep the cached object, so that the new one dies young.
+        // Reuse the cached object if it is unchanged, so that the new copy is short-lived and cheap to garbage-collect.
         held.set(uid, [...(held.get(uid) ?? []), this.#registered.get(uid)?.find(isUnchanged(instance)) ?? instance])
         // Earlier Hanse versions let a pod register under a sidecar's service name, and so take that sidecar's ID. Such
         // IDs are not retained.
@@ -169,7 +173,7 @@ export class PodCatalog {
     isDeleted: (uid: string) => boolean,
     registrationsOf: (uid: string) => readonly Registration[],
   ): Promise<readonly Rejection<string>[]> {
-    // A run stops after many rejections, so the pods that were rejected before wait behind all others.
+    // Write previously rejected pods last. A run stops after too many rejections, so they could starve the other pods.
     const rejected = this.#rejected
     const uids = [
       ...[...pending].filter((uid) => !rejected.has(uid)),

@@ -29,7 +29,7 @@ import type { MeshPod, SelectingService } from './trimmed-objects.ts'
 
 export type { SelectingService }
 
-/** Service meta key that marks all instances of a namespaced pod. */
+/** Service meta key that marks all instances of a pod that uses namespace-qualified service names. */
 export const NAMESPACED_POD_META = 'k8s-namespaced-pod'
 const CHECK = 'Kubernetes Readiness Check'
 
@@ -53,7 +53,7 @@ export interface RegistrationContext {
   readonly idOf: InstanceIds['idOf']
   /** Whether pods of several namespaces have this service name. */
   isShared(name: string): boolean
-  /** Whether only endpoints outside the mesh can serve the Service now. */
+  /** Whether the Service has ready endpoints, but none of them is in the mesh. */
   isServedOutside(service: SelectingService): boolean
   localityOf?(node: string): NodeLocality | undefined
 }
@@ -124,7 +124,8 @@ export function registrationsOf(plan: PodPlan, context: RegistrationContext): re
 function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
   const { pod, id, name, port, options, isNamespaced } = instance
   const podIP = pod.status?.podIP ?? ''
-  // Applications that were written for Consul may listen on 127.0.0.1 alone. They name their port in the annotation.
+  // If `connect-service-port` is set, forward to 127.0.0.1 instead of the pod IP. Applications written for Consul set
+  // that annotation, and may listen only on loopback.
   const usesPodIP =
     isNamespaced &&
     options.transparentProxy &&
@@ -144,8 +145,8 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     ...(options.transparentProxy ? { Mode: 'transparent' } : {}),
   }
   if (instance.isAdditional) return { ...inbound, Config }
-  // The list is present even if it is empty. Envoy then selects by SNI from the start, so that a later Service does not
-  // drain the listener.
+  // Set the list of additional proxies even if it is empty. Envoy then matches filter chains by SNI from the start, so
+  // adding a Service later does not drain the listener.
   const listed = options.isNamespaced
     ? { [ADDITIONAL_PROXIES_CONFIG]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
     : {}
@@ -154,7 +155,8 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     Config: { ...Config, ...envoyConfigOf(instance), ...(instance.index === 0 ? options.proxyConfig : {}), ...listed },
     Upstreams: options.upstreams.map((upstream) => ({
       DestinationType: upstream.kind,
-      // A namespaced pod is registered under flat names if the setting has been switched off again.
+      // Use the unqualified name if Consul namespaces are disabled, even if they were enabled when the pod was
+      // injected.
       DestinationName: isNamespaced ? upstream.name : upstream.shortName,
       LocalBindPort: upstream.port,
       ...(upstream.datacenter === '' ? {} : { Datacenter: upstream.datacenter }),
@@ -188,8 +190,8 @@ function namedPortsOf(
 }
 
 /**
- * The tagged addresses by which transparent proxies recognize the service. The ClusterIP of a flat pod is among them
- * for servers that do not have KubernetesService records yet.
+ * The tagged addresses by which transparent proxies recognize the service. For a pod with flat service names, they
+ * include the ClusterIP, as a fallback for servers that do not have KubernetesService records yet.
  */
 function taggedAddressesOf(instance: Instance, context: RegistrationContext): object {
   const { pod, options, service, port, isNamespaced } = instance

@@ -28,8 +28,9 @@ export const asServiceName = (name: string): string =>
     .replaceAll(/^-+|-+$/g, '')
 
 /**
- * The Service that gives a namespaced pod its identity as a caller. Older Services win, so that a new Service does not
- * affect running pods. Services without a selector come last, because operators move them between pods.
+ * Chooses the Service whose name is the pod's identity in outbound calls, when Consul namespaces are enabled. Older
+ * Services win, so that a new Service does not affect running pods. Services without a selector come last, because
+ * operators move them between pods.
  *
  * @param selecting - oldest first
  * @param account - the service name of the pod's ServiceAccount
@@ -50,7 +51,9 @@ export function primarySelection(
 }
 
 /**
- * The name of a namespaced pod that no Service selects. A workload's name never gives it the identity of a Service.
+ * Chooses the service name of a pod that no Service selects, when Consul namespaces are enabled. Uses the
+ * ServiceAccount's name or, for the `default` account, the workload's name. If a Service has the workload's name,
+ * `-client` is appended, so that the pod does not get that Service's identity.
  *
  * @param isTaken - whether the pod's namespace has a Service with this name
  */
@@ -64,10 +67,10 @@ export function clientOnlyName(pod: MeshPod, account: string, isTaken: (name: st
 }
 
 /**
- * The default name of a flat pod. If several Kubernetes Services select the pod, such as a headless and a regular
- * Service, the Service named like the pod's ServiceAccount wins. If none has that name, the oldest Service wins, so
- * that a new Service does not affect running pods. A client-only pod is named after its ServiceAccount, or after its
- * first container.
+ * A pod's default service name without Consul namespaces. If several Kubernetes Services select the pod, such as a
+ * headless and a regular Service, the Service named like the pod's ServiceAccount wins. If none has that name, the
+ * oldest Service wins, so that a new Service does not affect running pods. A client-only pod is named after its
+ * ServiceAccount, or after its first container.
  *
  * @param selecting - the Services with a selector that select the pod, oldest first
  */

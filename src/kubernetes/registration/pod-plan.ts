@@ -1,8 +1,9 @@
 /**
  * Decides which mesh services a pod offers, and on which ports. No I/O.
  *
- * A flat pod has one service for each Envoy. A namespaced pod also has one for each Kubernetes Service that selects it
- * and, during a migration, its flat name. The controller, admission and `hanse k8s` all use planPod().
+ * A "flat" pod, injected without Consul namespaces, has one mesh service per Envoy. A "namespaced" pod, injected with
+ * them, has a mesh service for each Kubernetes Service that selects it. During a name migration, a namespaced pod is
+ * also registered under its flat name. The controller, admission and `hanse k8s` all use planPod().
  */
 import { foldCase } from '#base'
 import { qualifiedName } from '#mesh'
@@ -25,15 +26,18 @@ import {
 } from './service-ports.ts'
 import type { MeshPod, SelectingService } from './trimmed-objects.ts'
 
-/** Maximum number of Services that lead to one pod. It keeps all of a pod's registrations within one transaction. */
+/** Maximum number of Services per pod. It keeps all of a pod's registrations within one transaction. */
 export const MAX_SERVICES_PER_POD = 16
 
-/** A pod's part in a Kubernetes Service. */
+/** A pod's membership in a Kubernetes Service, with the mapping from Service ports to pod ports. */
 export interface Membership {
   readonly service: SelectingService
   /** Whether `routes` belong to the pod's flat name. */
   readonly isFlat: boolean
-  /** Whether the Service gives the instance its default port. False for the further Services of a flat pod. */
+  /**
+   * Whether this Service determines the instance's default port. With flat names, several Services can share one
+   * instance, and this is true for only one of them.
+   */
   readonly isOwn: boolean
   readonly routes: readonly PortRoute[]
   /** Whether a headless Service publishes the pod's IP, and the sidecar receives the connections to it. */
@@ -48,11 +52,13 @@ export interface PlannedInstance {
   readonly shortName: string
   /** Index of the Envoy within the pod. */
   readonly index: number
-  /** Whether the Envoy's own registration is another one. */
+  /**
+   * Whether this is an extra service on a shared Envoy, as opposed to the primary one that Envoy is bootstrapped with.
+   */
   readonly isAdditional: boolean
   /** The default port; 0 if there is none. */
   readonly port: number
-  /** The Service that the instance stands for. */
+  /** The Kubernetes Service that corresponds to this instance, if any. */
   readonly service: SelectingService | undefined
   /** Whether the instance is meant to receive traffic at all. */
   readonly isCalled: boolean
@@ -76,7 +82,10 @@ export interface PlanContext {
   readonly settings: InjectionSettings
   /** The Services of all namespaces that may join the mesh. */
   readonly services: ServiceIndex
-  /** By default, the rules of a release with the chart's default names and without ACLs. */
+  /**
+   * Restricts the pod's service names. Defaults to the rules of a release with the chart's default names and without
+   * ACLs.
+   */
   readonly rules?: NameRules
 }
 
@@ -125,14 +134,20 @@ export function planPod(pod: MeshPod, { settings, services, rules: given }: Plan
 
 type Planned = Pick<PodPlan, 'instances' | 'warning'>
 
-/** A terminating pod is unhealthy at once, so that callers stop sending requests before the pod stops responding. */
+/**
+ * Returns why a pod is unhealthy, if so. A terminating pod is unhealthy at once, so that callers stop sending requests
+ * before the pod stops responding.
+ */
 function readinessProblem(pod: MeshPod, selection?: Selection): string | undefined {
   const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isReady(pod)
   const isServing = pod.metadata.deletionTimestamp === undefined && (selection?.listed?.isReady ?? isPublished)
   return isServing ? undefined : 'is not ready'
 }
 
-/** A flat pod has an Envoy for each name in `connect-service`. A namespaced pod has one for all. */
+/**
+ * Assigns a service to an Envoy. With Consul namespaces, all of a pod's services share one Envoy. Without them, each
+ * name in `connect-service` has a separate Envoy.
+ */
 const envoyOf = ({ isNamespaced }: PodOptions, position: number) =>
   isNamespaced ? { index: 0, isAdditional: position > 0 } : { index: position, isAdditional: false }
 
@@ -151,7 +166,7 @@ const leftOut = (selections: readonly Selection[], reason: string) =>
       })
 
 function flatInstances({ pod, options, selecting, services }: Planning): Planned {
-  // A Service without a selector never names a flat pod.
+  // Only a Service with a selector can provide the pod's flat service name.
   const naming = selecting.filter(({ listed }) => !listed)
   const hasHeadless = selecting.some(({ service }) => isHeadless(service))
   const skipped: Selection[] = []
@@ -161,7 +176,8 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
     const port = declared || (own && routesOf(own, pod)[0]?.target) || 0
     const memberships: Membership[] = []
     let namedPorts = 0
-    // Callers reach a flat pod without transparent proxy through kube-proxy, as they do an excluded port.
+    // Without transparent proxy, record no Service memberships: calls to the pod's Services then go through kube-proxy,
+    // like calls to an excluded port.
     for (const selection of options.transparentProxy ? new Set([...(own ? [own] : []), ...selecting]) : []) {
       const isOwn = selection === own
       const routes = flatRoutesOf(selection, pod, { defaultPort: port, isOwn })
@@ -190,7 +206,8 @@ function qualifiedInstances(planning: Planning): Planned {
   const { pod, options, services, rules } = planning
   const namespace = pod.metadata.namespace ?? ''
   const isTaken = (name: string) => services.has(namespace, name)
-  // Anybody can create a Service with a reserved name, which must not deregister the pods that it selects.
+  // Skip Services with a reserved name instead of rejecting the pod. Otherwise, anyone could deregister a pod by
+  // creating such a Service to select it.
   const reserved = planning.selecting.filter(({ service }) =>
     rules.isReserved(qualifiedName(namespace, service.metadata.name)),
   )
@@ -231,7 +248,7 @@ function qualifiedInstances(planning: Planning): Planned {
 }
 
 /**
- * The additional instance for a Service that selects a namespaced pod.
+ * Plans the mesh service instance for one Kubernetes Service that selects the pod, with Consul namespaces enabled.
  *
  * @param mainTarget - overrides the target of the main port unless 0
  */
@@ -242,7 +259,8 @@ function serviceInstance(selection: Selection, planning: Planning, mainTarget: n
   let routes = routesOf(selection, pod)
   if (mainTarget > 0) routes = withMainTarget(routes, mainTarget)
   if (isHeadless(service)) {
-    // Callers dial an excluded port without the mesh, and a port of another Service under that Service's intentions.
+    // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and ports of
+    // other Services, which those Services' intentions govern.
     const { inboundPorts } = options.excluded
     const ofOthers = selecting.flatMap((other) => (other === selection ? [] : routesOf(other, pod)))
     const free = [mainTarget, ...declaredPorts(pod).map(({ containerPort }) => containerPort)].filter(
@@ -257,13 +275,17 @@ function serviceInstance(selection: Selection, planning: Planning, mainTarget: n
     ...{ name: qualifiedName(namespace, name), shortName: name, index: 0, isAdditional: true, service, isCalled: true },
     port: routes.find(({ isMain }) => isMain)?.target ?? mainTarget,
     problem: hasPort ? readinessProblem(pod, selection) : `has no port that the Service "${name}" targets`,
-    // Like its IP, the pod's host name works with each of its services, so that an intention for any of them suffices.
+    // Set the pod's hostname on all of its services. As with the pod IP, an intention for any one of those services
+    // then allows calls to the hostname.
     host: selecting.some((each) => each.service.metadata.name === pod.spec.subdomain) ? (pod.spec.hostname ?? '') : '',
     memberships: [{ service, isFlat: false, isOwn: true, routes, isDialedDirectly }],
   }
 }
 
-/** Adds the flat instances of a migration. In the `default` namespace, one instance may serve under both schemes. */
+/**
+ * Adds a pod's flat-named instances during a name migration. In the `default` namespace, the flat and qualified names
+ * can be identical, and the two instances are then merged.
+ */
 function withFlatNames(
   qualified: readonly PlannedInstance[],
   flat: readonly PlannedInstance[],

@@ -31,7 +31,7 @@ export type { ServiceNamespaces }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
-/** A page of pods is held three times while it is parsed, so it is smaller than the default. */
+/** A smaller page size than the default, because parsing a page holds three copies of it in memory. */
 const PODS_PER_PAGE = 200
 
 /**
@@ -171,12 +171,15 @@ export class PodRegistrations {
     this.#serviceEvents.renew()
   }
 
-  /** Never throws, because pods can be registered without records. */
+  /**
+   * Reads the KubernetesService records from the servers. Never throws, because pods can be registered without records.
+   */
   async #readRecords(client: HttpClient): Promise<void> {
     try {
       const wasKnown = this.#records.isKnown
       this.#model.touchServices(await this.#records.read(client))
-      // Servers of an earlier release may have answered in between, so no cached result can be trusted.
+      // Recheck every Service when the records become readable. Until now, an older server without record support may
+      // have been responding, so the cached state is unreliable.
       if (!wasKnown && this.#records.isKnown) this.#model.touchServices(this.#model.services.keys())
       this.#recordsError = undefined
     } catch (error) {
@@ -203,7 +206,10 @@ export class PodRegistrations {
     }
   }
 
-  /** @throws the first rejection, after all other Services have been written */
+  /**
+   * Writes the records of all pending Services.
+   * @throws the first rejection, after all other Services have been written
+   */
   async #writeRecords(client: HttpClient): Promise<void> {
     const model = this.#model
     const pending = this.#pendingServices
@@ -222,7 +228,7 @@ export class PodRegistrations {
     }
   }
 
-  /** @returns POD_REFUSED for the first pod that the servers rejected */
+  /** Writes all pending pods to the catalog. @returns POD_REFUSED for the first pod that the servers rejected */
   async #writePods(client: HttpClient): Promise<Error | undefined> {
     const model = this.#model
     const { isShared, isServedOutside } = model

@@ -8,9 +8,9 @@ import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import type { Rejection } from './concurrent-writes.ts'
 
 const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
-/** Well below the servers' limit on a request body. */
+/** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
-/** The status with which the servers reject a record. Any other concerns the servers and not one Service. */
+/** The HTTP status for an invalid record. Other errors are not caused by a particular Service. */
 const INVALID = 400
 
 /** The changes to the records of one Service. They are written together, so that its ClusterIP always has an owner. */
@@ -24,7 +24,7 @@ interface Change {
 interface Run {
   readonly pending: Set<string>
   readonly rejections: Rejection<string>[]
-  /** The error of each namespace that is at a limit. Its further new records would each cost a request in vain. */
+  /** The limit error of each namespace that is full. New records in such a namespace fail without another request. */
   readonly full: Map<string, unknown>
 }
 
@@ -34,7 +34,7 @@ const namespaceOf = (key: string): string => key.slice(0, key.indexOf('/'))
 export const exceededLimitOf = (error: unknown): string | undefined =>
   /(?:the datacenter|namespace \S+) has reached the limit of \d+ records/.exec(messageOf(error))?.[0]
 
-/** The same text for equal records, whether a list is empty or null. */
+/** Serializes records for comparison, treating an empty list and null as equal. */
 const textOf = (records: readonly KubernetesService[]): string =>
   JSON.stringify(
     records.toSorted((a, b) => (a.ID < b.ID ? -1 : 1)).map((record) => KubernetesService.toJson(record)),
@@ -42,12 +42,12 @@ const textOf = (records: readonly KubernetesService[]): string =>
   )
 
 export class RecordCatalog {
-  /** By `namespace/name` of the Service. Undefined while the records are not known. */
+  /** The stored records, by the Service's `namespace/name`. Undefined while the records are not known. */
   #stored: Map<string, readonly KubernetesService[]> | undefined
   /** The Services whose last write has no known result, with the IDs that the servers may have. */
   readonly #uncertain = new Map<string, readonly string[]>()
 
-  /** False until the records have been read, and while the servers run a release without records. */
+  /** False until the records have been read, and while the servers are too old to support records. */
   get isKnown(): boolean {
     return this.#stored !== undefined
   }
@@ -55,6 +55,7 @@ export class RecordCatalog {
   readonly recordsOf = (key: string): readonly KubernetesService[] => this.#stored?.get(key) ?? []
 
   /**
+   * Refreshes the cache from the servers.
    * @returns the Services whose records differ from the cache
    * @throws the servers' errors
    */
@@ -97,7 +98,7 @@ export class RecordCatalog {
     return run.rejections
   }
 
-  /** Halves an invalid batch until the rejected Services are alone, so that they do not hold back the others. */
+  /** Writes a batch. If the servers reject it, bisects the batch to isolate the invalid Services and write the rest. */
   async #putAccepted(client: HttpClient, changes: readonly Change[], run: Run): Promise<void> {
     const batch = changes.filter(({ key, records }) => {
       const error = records.length > this.recordsOf(key).length ? run.full.get(namespaceOf(key)) : undefined

@@ -35,6 +35,7 @@ export class RegistrationEvents {
   }
 
   /**
+   * Records an object's current problem, and queues an Event if the problem has changed.
    * @param metadata - undefined for a deleted object
    * @param error - undefined if the object has no problem
    */
@@ -49,7 +50,7 @@ export class RegistrationEvents {
     }
   }
 
-  /** Schedules the Events that would soon expire. */
+  /** Queues the Events of persistent problems to be written again before Kubernetes expires them. */
   renew(): void {
     const nowMs = this.#dependencies.clock.nowMs()
     for (const [key, { reportedMs = nowMs }] of this.#problems) if (nowMs - reportedMs >= REPEAT_MS) this.#due.add(key)

@@ -22,7 +22,7 @@ export interface Selection {
 
 export const isHeadless = ({ spec }: SelectingService): boolean => spec?.clusterIP === 'None'
 
-/** Whether the mesh leaves a Service's traffic alone. */
+/** Whether the mesh ignores a Service, because it is an ExternalName Service or has the `service-ignore` label. */
 export const isIgnored = ({ metadata, spec }: SelectingService): boolean =>
   spec?.type === 'ExternalName' || new Annotations(metadata.labels).text('service-ignore') === 'true'
 
@@ -142,7 +142,7 @@ export class ServiceIndex {
     for (const address of addressesOf(pod)) {
       for (const slice of this.#listing.get(`${namespace}/${address}`)) {
         const service = this.get(serviceKeyOf(slice))
-        // A stale endpoint may name a deleted pod whose IP this pod now has.
+        // Compare the pod name too, because a stale endpoint may refer to a deleted pod whose IP this pod now has.
         const endpoint = slice.endpoints?.find(
           ({ addresses, targetRef }) => addresses.includes(address) && (targetRef?.name ?? name) === name,
         )

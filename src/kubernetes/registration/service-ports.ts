@@ -7,7 +7,7 @@ import { isNativeSidecar } from '../injection/pods.ts'
 import { isHeadless, type Selection } from './service-index.ts'
 import { keyOf, type MeshPod, type SelectingService, type ServicePortSpec } from './trimmed-objects.ts'
 
-/** One of a sidecar's named ports stays free for namespacePortName(). */
+/** Maximum number of Service ports per sidecar. One named port is reserved for namespacePortName(). */
 export const MAX_SERVICE_PORTS = MAX_PORTS - 1
 
 const PROTOCOLS: ReadonlyMap<string, string> = new Map([
@@ -91,17 +91,20 @@ export function withPodPorts(routes: readonly PortRoute[], ports: readonly numbe
   return all
 }
 
-/** Long enough that a tenant cannot find a name with the same digest as another tenant's. */
+/** A short hash for port names, long enough that a tenant cannot craft a collision with another tenant's name. */
 const digestOf = (text: string): string => hash('sha256', text).slice(0, 20)
 
-/** The named port that only one namespace's instances of a service have. It leads to their default port. */
+/**
+ * Returns a port name that is unique to a namespace. If several namespaces share a service name, routing to this named
+ * port reaches only that namespace's instances, on their default port.
+ */
 export const namespacePortName = (namespace: string): string =>
   namespace.length <= 60 ? `ns-${namespace}` : `n-${digestOf(namespace)}`
 
-/** The named port that only the flat pods of one Kubernetes Service have. */
+/** Returns a port name that is unique to a Kubernetes Service. With flat names, it selects only that Service's pods. */
 export const flatPortName = (service: SelectingService, port: number): string => `${port}-${digestOf(keyOf(service))}`
 
-/** What decides a flat pod's routes. */
+/** The inputs for mapping a Service's ports to a pod that uses flat service names. */
 export interface FlatPorts {
   /** The pod's default port; 0 if it has none. */
   readonly defaultPort: number
@@ -110,8 +113,9 @@ export interface FlatPorts {
 }
 
 /**
- * The routes of a flat pod. A route without a name leads to the default port of every instance of the mesh service,
- * which subsets and splitters rely on, so the main port of the pod's own Service has no name if it can do without.
+ * Maps a Service's ports to a pod that uses flat service names. The main port of the pod's primary Service is left
+ * unnamed whenever possible. An unnamed port routes to the default port of every instance of the mesh service, which
+ * subsets and splitters rely on.
  */
 export function flatRoutesOf(
   selection: Selection,
@@ -121,8 +125,9 @@ export function flatRoutesOf(
   const routes = routesOf(selection, pod)
   const declared = declaredPorts(pod).map(({ containerPort }) => containerPort)
   const main = routes.find(({ target }) => target === defaultPort) ?? (isOwn ? routes[0] : undefined)
-  // Manifests written for Consul may have any `targetPort`, because Consul ignores it. It overrides the default port
-  // only if the pod declares the target, and the default port is merely the first that the pod declares.
+  // Consul ignores `targetPort`, so manifests written for Consul may have a wrong value. `targetPort` therefore
+  // overrides the default port only if it is a declared container port, and the default port is simply the pod's first
+  // declared port.
   const usesDefault =
     isOwn && (main?.target === defaultPort || defaultPort !== declared[0] || !declared.includes(main?.target ?? 0))
   const ignoresTargets = usesDefault && main?.target !== defaultPort

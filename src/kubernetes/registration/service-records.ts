@@ -35,7 +35,7 @@ export interface ServiceOutcome {
   readonly records: readonly KubernetesService[]
   /** The case-folded service names for which the outcome depends on `namespacesOf()`. */
   readonly names: readonly string[]
-  /** Whether only endpoints outside the mesh can serve the Service now. */
+  /** Whether the Service has ready endpoints, but none of them is in the mesh. */
   readonly isServedOutside: boolean
   /** The error for the Service's Event. */
   readonly problem?: unknown
@@ -81,7 +81,8 @@ export function serviceOutcome(service: SelectingService, context: RecordContext
   const flat = allFlat.filter(({ instance }) => instance.name === flatName)
   const prefersFlat = !qualifiedNames || nameMigration === 'prepare'
   const [preferred, other] = prefersFlat ? [flat, qualified] : [qualified, flat]
-  // Pods keep their kind of name for life, so the ClusterIP stays with the kind that can serve it.
+  // A running pod cannot switch between flat and qualified names. If only pods with the non-preferred naming can serve
+  // the Service, assign the ClusterIP to their record.
   const usesOther = !hasReady(preferred) && (hasReady(other) || (preferred.length === 0 && other.length > 0))
   const isFlatOwner = prefersFlat !== usesOther
 
@@ -132,7 +133,7 @@ function limitProblem(service: SelectingService, members: readonly Member[], inv
   return reason === undefined ? undefined : kubernetesError('SERVICE_LIMIT', { reason })
 }
 
-/** The mesh service that a Service leads to if its flat pods have several names. */
+/** Chooses the mesh service that a Service routes to, since its pods may be registered under different flat names. */
 function flatServiceOf(name: string, members: readonly Member[]): string | undefined {
   const rankOf = ({ instance, isOwn }: Member) =>
     [instance.problem !== undefined, instance.name !== name, !isOwn].map(Number).join('') + instance.name
@@ -143,7 +144,7 @@ const hostsOf = (members: readonly Member[]): readonly string[] =>
   [...new Set(members.map(({ instance }) => instance.host))].filter((host) => host !== '').sort()
 
 /**
- * Each port that any member has, sorted so that the result does not depend on the order of the pods. If the members
+ * Returns the union of the pods' ports, sorted so that the result does not depend on the order of the pods. If the pods
  * disagree about a port, as they may during a rollout, the most common route wins.
  */
 function mergedRoutes(members: readonly Member[]): readonly PortRoute[] {
@@ -169,7 +170,8 @@ function qualifiedFields(service: SelectingService, members: readonly Member[]):
   const routes = members.length === 0 ? distinct(routesOf({ service })) : mergedRoutes(members)
   const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map(({ port, name, protocol, isMain }, at) => {
     const Default = isMain && at === 0
-    // A port needs its name if some pod has another default port, or none. A pod with one port lists no names.
+    // The main port can be unnamed only if it is every pod's default port. That always holds for a pod with a single
+    // port, which registers no named ports.
     const isDefaultOfAll = members.every(
       (member) =>
         member.routes.length === 1 ||
@@ -188,7 +190,7 @@ function flatFields(
   const routes = members.length === 0 ? routesWithoutPods(service, before) : mergedRoutes(members)
   const main = routes.find(({ isMain }) => isMain)
   const Ports = routes
-    // Further ports with the main port's target are left to AnyPort, so that they keep the service's protocol.
+    // Omit extra ports that share the main port's target. `AnyPort` covers them, using the service's protocol.
     .filter((route) => route === main || !route.isMain)
     .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
     .map(({ port, name, isMain }): KubernetesServicePort => ({ Port: port, Name: name, Protocol: '', Default: isMain }))
@@ -208,7 +210,10 @@ function routesWithoutPods(service: SelectingService, before: KubernetesService 
   return routes.map((route) => ({ ...route, name: route.isMain ? '' : flatPortName(service, route.port) }))
 }
 
-/** Leads the ports that would reach every instance of the service to the instances in the Service's namespace. */
+/**
+ * Restricts a record to the pods in its namespace, by giving each unnamed port the namespace's port name. An unnamed
+ * port would route to the mesh service's instances in all namespaces.
+ */
 function confinedToNamespace(record: KubernetesService): KubernetesService {
   const Name = namespacePortName(record.Namespace)
   return { ...record, Ports: (record.Ports ?? []).map((port) => (port.Name === '' ? { ...port, Name } : port)) }

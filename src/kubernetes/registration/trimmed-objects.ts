@@ -131,7 +131,7 @@ export const trimServiceAccount = ({ metadata }: KubeObject): KubeObject => ({
   metadata: { ...pick(metadata, ['name', 'namespace', 'uid']), annotations: consulKeys(metadata.annotations) },
 })
 
-/** `namespace/name` */
+/** Returns an object's `namespace/name`. */
 export const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`
 
 /** All IPs of a pod. */

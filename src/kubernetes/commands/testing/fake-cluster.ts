@@ -18,7 +18,7 @@ export function podIn(phase: string, key: string, fields: PodFields = {}): MeshP
 
 export class FakeCluster extends ClusterTools {
   readonly settings: object
-  /** By the plural that kubectl is given. */
+  /** The cluster's objects, keyed by the plural resource name that is passed to kubectl. */
   readonly objects: Record<string, KubeObject[]> = {}
   /** The `kubectl` and `helm` subcommands that change something. */
   readonly changes: string[] = []

@@ -32,7 +32,7 @@ function metadataOf(key: string) {
 export interface PodFields {
   /** By default, `app` is the pod's name up to its first `-`. */
   readonly labels?: Readonly<Record<string, string>>
-  /** Without the prefix. */
+  /** Keys omit the `consul.hashicorp.com/` prefix. */
   readonly annotations?: Readonly<Record<string, string>>
   readonly ports?: Readonly<Record<string, number>>
   readonly isFlat?: boolean
@@ -70,7 +70,7 @@ export function testPod(key: string, fields: PodFields = {}): MeshPod {
   }
 }
 
-/** By default, a Service with a ClusterIP that selects `app`: its name up to the first `-`. */
+/** Builds a Service. By default it has a ClusterIP, and its `app` selector is its name up to the first `-`. */
 export function testService(
   key: string,
   ports: readonly ServicePortSpec[] = [{ port: 80, targetPort: 8080 }],
