@@ -1,7 +1,7 @@
 # Chart values. "npm run chart" generates README.md, values.schema.json and known-values.json from the comment above each key:
 # - "(type: …)" gives the type of a value whose default is null.
 # - A comment that ends with ": This, That or Other." lists the allowed values.
-# - "(further values)" marks the switch of an unsupported feature. The chart accepts and ignores any keys next to it.
+# - "(further values)" marks the "enabled" key of an unsupported feature. The chart accepts and ignores any sibling keys.
 
 # Alias of global.name, for compatibility with Consul's chart. (type: string)
 fullnameOverride: null
@@ -13,11 +13,11 @@ global:
   datacenter: dc1
   # DNS domain for service discovery.
   domain: consul
-  # Make the Kubernetes namespace part of each service's name. To enable it where injected pods already run, follow the migration in
+  # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
   # docs/kubernetes/namespaces.md.
   enableConsulNamespaces: false
   openshift:
-    # Let OpenShift assign the users of the chart's pods, and take the users of injected containers from each namespace's UID range.
+    # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
     enabled: false
   # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to "hanse:<appVersion>". The exact value
   # "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values" carries it over from earlier charts.
@@ -44,7 +44,8 @@ global:
   metrics:
     # Expose sidecar metrics to Prometheus. connectInject.metrics.defaultEnabled overrides this value.
     enabled: false
-    # Also expose server metrics and the traffic between services. With ACLs, Prometheus needs a token with agent:read and service:read.
+    # Also expose server metrics and service-to-service traffic metrics. With ACLs, Prometheus needs a token with
+    # agent:read and service:read.
     enableAgentMetrics: false
     # Sets telemetry.prometheus_retention_time on the servers. Any positive duration enables the Prometheus format.
     agentMetricsRetentionTime: 1m
@@ -57,7 +58,7 @@ global:
     tracing:
       # HOST:PORT of an OpenTelemetry collector's OTLP/gRPC receiver, without TLS. Setting it makes every Envoy send spans.
       otlpEndpoint: ""
-      # Share of the requests without a trace that start one, from 0 to 100.
+      # Percentage of requests to sample, from 0 to 100. Applies to requests that are not already part of a trace.
       samplingPercent: "10"
 
   tls:
@@ -65,7 +66,7 @@ global:
     enabled: false
     # Serve the HTTP API only over HTTPS (port 8501).
     httpsOnly: true
-    # Require a certificate from this CA on connections between servers, and verify the server name.
+    # Require a certificate from the release's CA on connections between servers, and verify the server name.
     verify: true
     # Issue certificates to Consul client agents outside the cluster that use auto_encrypt.tls.
     enableAutoEncrypt: false
@@ -86,7 +87,7 @@ global:
       # Key in that Secret. Defaults to "tls.key". (type: string)
       secretKey: null
 
-  # Primary only. Your own CA for the certificates of services. Renewals need no restart.
+  # Primary only. Your own CA for issuing service (mTLS) certificates. Renewing the CA does not require a restart.
   meshCA:
     # Name of a Secret with the keys "tls.crt" and "tls.key", such as one from cert-manager. (type: string)
     secretName: null
@@ -110,7 +111,7 @@ global:
       secretKey: null
     # Primary only. Create the token that secondaries use to replicate ACLs, and add it to the federation secret.
     createReplicationToken: false
-    # Secondaries that join with the federation secret only. The ACL replication token.
+    # The ACL replication token. Only for secondaries that join with the federation secret.
     replicationToken:
       # Name of the Secret that holds the replication token. (type: string)
       secretName: null
@@ -122,14 +123,16 @@ global:
     enabled: false
     # Primary only. Maintain the Secret "<name>-federation", which contains everything a secondary needs to join.
     createFederationSecret: false
-    # Secondaries only. Join with an invitation from "hanse federation invite" instead of the federation secret. In an installed secondary,
-    # this converts the datacenter. Implies global.federation.enabled, global.tls.enabled and meshGateway.enabled.
+    # Secondaries only. Join with an invitation from "hanse federation invite" instead of the federation secret. Setting this in an existing
+    # secondary switches it from the federation secret to the invitation. Implies global.federation.enabled, global.tls.enabled and
+    # meshGateway.enabled.
     invitation:
       # Name of the Secret that holds the invitation. (type: string)
       secretName: null
       # Key in that Secret. Defaults to "invitation". (type: string)
       secretKey: null
-    # Primary only. Your own CA for the certificates that servers present to other datacenters. Renewals need no restart.
+    # Primary only. Your own CA for the certificates that servers present to other datacenters. Renewing the CA does not
+    # require a restart.
     serverCA:
       # Name of a Secret with the keys "tls.crt" and "tls.key", such as one from cert-manager. (type: string)
       secretName: null
@@ -137,8 +140,8 @@ global:
     primaryDatacenter: null
     # Secondaries only. Addresses (host:port) of the primary's mesh gateways, if no federation secret provides them.
     primaryGateways: []
-    # Secondaries with ACLs that join with the federation secret only. URL of this cluster's Kubernetes API server. Must be reachable from
-    # the primary's pods. (type: string)
+    # URL of this cluster's Kubernetes API server, which the primary's pods must be able to reach. Only for secondaries that use ACLs and
+    # join with the federation secret. (type: string)
     k8sAuthMethodHost: null
 
   peering:
@@ -176,7 +179,7 @@ server:
     # Maximum number of unavailable servers. Defaults to the largest number that preserves the quorum. (type: integer)
     maxUnavailable: null
   # Additional server configuration as JSON; see docs/configuration.md. The chart's own settings take precedence, and Helm's notes list any
-  # that were overridden.
+  # of your settings that were overridden.
   extraConfig: |
     {}
   # Additional volumes, mounted at /consul/userconfig/<name>. Each has `type` (secret or configMap), `name` and optional `items` (`key`,
@@ -189,7 +192,8 @@ server:
     interval: 1h
     # Number of backups to keep in each destination.
     retain: 48
-    # An existing claim for the backups, which all servers mount. Without a claim or a bucket, each server uses its own volume.
+    # An existing PersistentVolumeClaim for the backups, which all servers mount. Without a claim or an S3 bucket, each server stores
+    # backups on its own volume.
     persistentVolumeClaim: ""
     s3:
       # URL of a bucket for the backups, such as https://BUCKET.s3.eu-west-1.amazonaws.com.
@@ -244,7 +248,7 @@ controller:
   enabled: true
   # Number of controller pods. One is the leader, and all serve the webhooks. Use 2 in production.
   replicas: 1
-  # Port of the admission webhooks on the controller's pods. The firewall of a private GKE cluster admits the API server on 10250.
+  # Port of the admission webhooks on the controller's pods. In a private GKE cluster, use 10250, which the firewall already allows.
   webhookPort: 9443
   # Log level of the controller. Defaults to global.logLevel.
   logLevel: ""
@@ -322,7 +326,7 @@ meshGateway:
 
 connectInject:
   # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
-  # namespaceLabel or default.
+  # connectInject.namespaceLabel or connectInject.default.
   enabled: false
   # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
@@ -412,8 +416,8 @@ connectInject:
     # Implement the Kubernetes Gateway API. "auto" means true if another value in this section, or apiGateway.enabled, is set. The chart
     # never installs the Gateway API CRDs. (type: boolean)
     enabled: auto
-    # Name of the GatewayClass that the controller creates. The default is "consul", or "consul-api-gateway" if only apiGateway.enabled
-    # asks for an API gateway. (type: string)
+    # Name of the GatewayClass that the controller creates. Defaults to "consul", or to "consul-api-gateway" if API gateways are enabled
+    # only through the top-level apiGateway.enabled. (type: string)
     className: null
     # Serve Gateways in every namespace, with pods in the Gateway's namespace, and read the Secrets and ConfigMaps that they refer to.
     # Lets the controller read Secrets and create Deployments in all namespaces. Requires global.enableConsulNamespaces.
@@ -421,7 +425,7 @@ connectInject:
     # Apply routes whose parent is a Service or ServiceImport to calls inside the mesh. Leave it off if another mesh owns those routes.
     meshRoutes: false
     managedGatewayClass:
-      # Service type of each gateway, by default the first of these: LoadBalancer, NodePort or ClusterIP.
+      # Service type of each gateway. Defaults to LoadBalancer. Allowed values: LoadBalancer, NodePort or ClusterIP.
       serviceType: null
       deployment:
         # Number of pods per gateway. The default is 1. (type: integer)
@@ -438,8 +442,8 @@ connectInject:
       # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
   zoneAwareRouting:
-    # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. PrioritizeByLocality needs this
-    # too. Lets the controller read nodes.
+    # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. Also required for
+    # PrioritizeByLocality. Grants the controller read access to Nodes.
     enabled: false
   multiClusterServices:
     # Implement the Multi-Cluster Services API (ServiceExport and ServiceImport). Install its CRDs first. Requires
@@ -513,7 +517,7 @@ ingressGateways:
         cpu: 50m
       limits:
         memory: 500Mi
-    # Termination grace period. The pod keeps accepting connections until 10 seconds before it ends.
+    # Termination grace period. The pod keeps accepting connections until 10 seconds before the period ends.
     terminationGracePeriodSeconds: 30
     # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
     affinity: null
@@ -564,7 +568,7 @@ terminatingGateways:
     - name: terminating-gateway
 
 apiGateway:
-  # The API gateway of older Consul charts. Turns on connectInject.apiGateway, with the values under managedGatewayClass.
+  # For compatibility with older Consul charts. Enables connectInject.apiGateway, using the values under apiGateway.managedGatewayClass.
   # (further values)
   enabled: false
 

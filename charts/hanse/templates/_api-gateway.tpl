@@ -1,4 +1,4 @@
-{{/* Whether .value is anything but null, or a section that contains only nulls. */}}
+{{/* Whether .value is set. Null counts as unset, and so does a section that contains only nulls. */}}
 {{- define "hanse.isSet" -}}
 {{- if kindIs "map" .value -}}{{- range .value -}}{{- include "hanse.isSet" (dict "value" .) -}}{{- end -}}
 {{- else if not (kindIs "invalid" .value) -}}yes{{- end -}}
@@ -6,7 +6,7 @@
 
 {{/*
 Replaces connectInject.apiGateway.enabled "auto" with a boolean, in place. Consul's chart has no such switch, so any value that configures
-an API gateway asks for one. Those values default to null, so that setting one to its default counts too.
+an API gateway enables the feature. Those values are null in values.yaml, so that any explicit value can be detected.
 This runs before the values are validated, so it must expect any type.
 */}}
 {{- define "hanse.resolveApiGateway" -}}
@@ -34,8 +34,9 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 
 {{/*
-Whether the GatewayClass is an object of this release, as it is if an earlier chart created it. It then stays one, because Helm would
-otherwise delete it, and could not roll back. In all other cases the controller creates the class, so that the release does not depend on a CRD.
+Whether Helm manages the GatewayClass, which is the case if an earlier chart version created it. The chart must then keep rendering the
+class: otherwise Helm would delete it, and could not roll back. In all other cases the controller creates the class, so that the release
+does not depend on a CRD.
 */}}
 {{- define "hanse.ownsGatewayClass" -}}
 {{- if .Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass" -}}

@@ -1,4 +1,4 @@
-{{/* The server settings for scheduled backups and the audit log, as JSON. Wrong values fail here, before they stop a server. */}}
+{{/* The server settings for scheduled backups and the audit log, as JSON. Validated here, so that a bad value cannot stop a server. */}}
 {{- define "hanse.backupConfig" -}}
 {{- $values := .Values.server.backup -}}
 {{- $config := dict -}}

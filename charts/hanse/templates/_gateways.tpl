@@ -299,7 +299,7 @@ spec:
         release: {{ $root.Release.Name }}
         component: {{ $kind }}
         gateway: {{ $gateway.name }}
-      {{- /* A conversion restarts terminating gateways, because their old tokens would not cover services that are linked later. */}}
+      {{- /* Restart terminating gateways when a secondary switches to an invitation: their old tokens would not cover newly linked services. */}}
       {{- $joinedBy := ternary (dict "hanse/joined-by" "invitation") dict (and $isTerminating (not (empty $root.Values.global.federation.invitation.secretName))) }}
       {{- with include "hanse.gatewayAnnotations" (list $gateway.annotations $defaults.annotations $joinedBy $root) }}
       {{- . | nindent 6 }}

@@ -21,8 +21,8 @@ release: {{ .Release.Name }}
 {{- define "consul.chart" -}}consul-helm{{- end -}}
 
 {{/*
-The Hanse image. The default replaces a Consul image from values written for Consul's chart, and also the default of earlier charts, which
-"helm upgrade --reuse-values" carries over.
+The Hanse image. Two kinds of global.image are replaced with the current default: a Consul image, from values written for Consul's chart,
+and the default image of earlier charts, which "helm upgrade --reuse-values" carries over.
 */}}
 {{- define "hanse.image" -}}
 {{- if or (not .Values.global.image) (eq (toString .Values.global.image) "hanse:0.1.0") (include "hanse.isConsulImage" .) -}}hanse:{{ .Chart.AppVersion }}{{- else -}}{{- .Values.global.image -}}{{- end -}}

@@ -3,7 +3,7 @@
 {{- if and .Values.global.enableConsulNamespaces .Values.connectInject.consulNamespaces.mirroringK8S -}}true{{- end -}}
 {{- end -}}
 
-{{/* Errors in the namespace values, as a JSON list. Like Consul's chart, it ignores the mapping while namespaces are disabled. */}}
+{{/* Errors in the namespace values, as a JSON list. Like Consul's chart, skips the mirroring values if namespaces are disabled. */}}
 {{- define "hanse.namespaceErrors" -}}
 {{- $errors := list -}}
 {{- $mapping := .Values.connectInject.consulNamespaces -}}
@@ -27,7 +27,7 @@
 {{- toJson $errors -}}
 {{- end -}}
 
-{{/* A warning if this upgrade renames services under running pods. Empty if Helm has no cluster access. */}}
+{{/* A warning if this upgrade changes the service names of running pods. Empty if Helm has no cluster access. */}}
 {{- define "hanse.renamingWarning" -}}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" (include "hanse.name" .)) -}}
 {{- $before := default dict (get .data "further.json" | default "{}" | fromJson).injection -}}

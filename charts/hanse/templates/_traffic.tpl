@@ -1,5 +1,5 @@
 {{/*
-The servers' "traffic" section, as JSON. Wrong values fail here, before they stop a server. Defaults are omitted, because servers of
+The servers' "traffic" section, as JSON. Validated here, so that a bad value cannot stop a server. Defaults are omitted, because servers of
 earlier releases reject the section.
 */}}
 {{- define "hanse.trafficConfig" -}}

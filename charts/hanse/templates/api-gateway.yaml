@@ -42,7 +42,7 @@ rules:
     resources: [namespaces, services]
     verbs: [list, watch]
   {{- if .Values.connectInject.apiGateway.allNamespaces }}
-  # RBAC cannot limit this rule to the objects that Gateways and policies refer to, which are the only ones that the controller watches.
+  # The controller watches only the objects that Gateways and policies refer to, but RBAC cannot express that restriction.
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [list, watch]

@@ -89,8 +89,8 @@ metadata:
     component: connect-injector
 webhooks:
   {{- /*
-  The webhooks are for new pods in other namespaces, new pods in the release namespace, and ephemeral containers of injected pods. A
-  matchCondition cannot read a namespace's labels, so the first two have a counterpart for labeled namespaces.
+  There are three webhooks: for new pods in other namespaces, for new pods in the release namespace, and for ephemeral containers of
+injected pods. A matchCondition cannot read namespace labels, so each of the first two has a variant for namespaces labeled for injection.
   */}}
   {{- $webhooks := list "" "own-namespace." "ephemeral." }}
   {{- if $usesLabel }}{{- $webhooks = concat $webhooks (list "labeled." "labeled.own-namespace.") }}{{- end }}
@@ -103,7 +103,7 @@ webhooks:
     sideEffects: None
     failurePolicy: {{ $inject.failurePolicy }}
     timeoutSeconds: 10
-    # A later webhook may add a container that runs as Envoy's user.
+    # Run again after other webhooks, which may add a container that runs as Envoy's user.
     reinvocationPolicy: IfNeeded
     clientConfig:
       service:

@@ -158,7 +158,8 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 86400
-          # Fails quickly once an unscheduled server gets a node, so that "helm install --wait" goes back to waiting for the ACL bootstrap.
+          # The controller reports ready early while a server pod is unschedulable. Once that pod is scheduled, this probe must fail quickly,
+          # so that "helm install --wait" resumes waiting for the ACL bootstrap.
           readinessProbe:
             httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
             periodSeconds: 2

@@ -7,7 +7,7 @@
 {{- $exposed := .Values.server.exposeGossipAndRPCPorts }}
 {{- $certificates := include "hanse.serverCertificates" . }}
 {{- $invitation := $global.federation.invitation }}
-{{- /* A converted secondary replicates with its token until the servers have redeemed the invitation. */}}
+{{- /* A secondary that is switching to an invitation uses its replication token until the servers have redeemed the invitation. */}}
 {{- $replicatesAcls := and $global.acls.manageSystemACLs $secondary $global.acls.replicationToken.secretName }}
 {{- $localManagement := and $global.acls.manageSystemACLs $invitation.secretName }}
 {{- $ownCAs := dict "server-ca" $global.federation.serverCA.secretName "mesh-ca" $global.meshCA.secretName }}
@@ -160,7 +160,7 @@ spec:
         - name: invitation
           secret:
             secretName: {{ $invitation.secretName }}
-            # The servers need the invitation only once.
+            # Optional, because the servers need the invitation only once, to join the federation.
             optional: true
             defaultMode: 0440
             items:
@@ -190,7 +190,7 @@ spec:
           secret:
             secretName: {{ . | quote }}
             defaultMode: 0440
-            # A missing Secret makes the backups fail, which is reported, and must not stop the servers.
+            # Optional, so that the servers start without the Secret. Backups then fail and report the error.
             optional: true
         {{- end }}
         {{- range .Values.server.extraVolumes }}
