@@ -3,8 +3,8 @@
  * optional persistence across restarts.
  *
  * A token set through the API takes precedence over the configured token, so that a reload does not restore a token
- * that was replaced. With persistence, the API token applies until another token is set through the API. Without
- * persistence, the API token applies until the configured token changes. The token file is readable only by its owner,
+ * that was replaced. With `acl.enable_token_persistence`, the override lasts until the API sets another token. Without
+ * persistence, the override also ends when the configured token changes. The token file is readable only by its owner,
  * and tokens never appear in messages.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ export type TokenKind = (typeof TOKEN_KINDS)[number]
 
 const FILE = 'acl-tokens.json'
 /**
- * The JSON key that marks the current token file format, in which the file holds only tokens set through the HTTP API.
+ * The JSON key of the token file's format version. A file with this key contains only tokens set through the HTTP API.
  */
 const FORMAT_KEY = 'format'
 const FORMAT = 2

@@ -41,7 +41,7 @@ export interface AgentDependencies {
   readonly random: Random
   /** Opens a store to use instead of the configured store. See `CoreDependencies.openStore`. */
   readonly openStore?: (() => Promise<Engine>) | undefined
-  /** Opens the audit log's file, if the configuration asks for one. `write` must not throw. */
+  /** Opens the audit log file. Called only if the audit log is enabled. `write` must not throw. */
   readonly openAuditLog?: (config: AuditLogConfig) => { write(line: string): void; close(): void }
   /** Cancels a start that is waiting for other servers. */
   readonly signal?: AbortSignal
@@ -140,8 +140,7 @@ async function startComponents(
   const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
   const reload = makeReload({ read: reloadConfig, settings, core, ...own, http, dns, watches, logSink, clock, log })
 
-  // All components exist now, so connect the components that were created first to the later components that they
-  // depend on.
+  // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
   core.proxies.connect({ nodeName: config.nodeName, proxyConfigs: own.proxies, envoys: own.envoys })
   agent.connect({ reload, leave: async () => void clock.after(LEAVE_DELAY_MS, () => void shutdown.leave()) })

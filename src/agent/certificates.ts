@@ -34,7 +34,10 @@ interface Gauge {
   readonly remainingMs: number
 }
 
-/** Returns the roots, with the primary's own intermediate in the place where a secondary's roots have theirs. */
+/**
+ * Returns the CA roots, with this datacenter's signing intermediate added to the active root's `IntermediateCerts`. A
+ * secondary datacenter already lists its intermediate in that field, but the primary datacenter does not.
+ */
 function rootsWithOwnIntermediate(tx: ReadTx): readonly CARoot[] {
   const signing = readSigningCertificate(tx)
   return readServedRoots(tx).map((root) => {
@@ -117,7 +120,8 @@ export class CertificateMonitor {
     const root = active('root')
     const consuls = {
       'consul.mesh.active-root-ca.expiry': root,
-      // The primary datacenter signs with the root CA unless proxies check issuers.
+      // Fall back to the root: the primary datacenter signs with an intermediate only if proxies check certificate
+      // issuers.
       'consul.mesh.active-signing-ca.expiry': active('intermediate') ?? root,
       'consul.agent.tls.cert.expiry': active('server'),
     }

@@ -16,8 +16,8 @@ const GO_AWAY_ACK_TIMEOUT_MS = 3_000
  */
 const READ_DRAIN_TIMEOUT_MS = 500
 /**
- * How long in-flight writes may continue during the drain. Clients must not retry writes, so this timeout equals the
- * store's timeout.
+ * How long in-flight writes may continue during the drain. A client cannot safely retry an interrupted write, so the
+ * drain waits as long as the store's own timeout.
  */
 const WRITE_DRAIN_TIMEOUT_MS = 10_000
 const POLL_INTERVAL_MS = 10

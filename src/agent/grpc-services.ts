@@ -11,7 +11,7 @@ import type { LocalServiceComponents } from './local-services.ts'
 import { ServerCertificate } from './server-certificate.ts'
 import type { HttpAndDnsServers } from './user-servers.ts'
 
-/** A handler that may have to wait before it starts. */
+/** A gRPC method handler. It may return a promise if it needs asynchronous setup, such as renewing a token. */
 type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>>)
 
 const REPORT_PATHS: ReadonlySet<string> = new Set([METRICS_PATH, ACCESS_LOG_PATH])

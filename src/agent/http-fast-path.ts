@@ -9,7 +9,10 @@ import type { Logger } from '#base'
  */
 export const TESTED_NODE_VERSIONS: readonly string[] = ['24.24.0']
 
-/** @param isEnabled - `performance.http_fast_path` */
+/**
+ * Whether the HTTP fast path is both enabled and tested on this Node version.
+ * @param isEnabled - the value of `performance.http_fast_path`
+ */
 export function usesFastPath(isEnabled: boolean, log: Logger, node = process.versions.node): boolean {
   if (!isEnabled) return false
   if (TESTED_NODE_VERSIONS.includes(node)) return true

@@ -37,8 +37,8 @@ const MIN_TICK_MS = 100
 const CA_WAIT_MS = 7_000
 
 /**
- * A leaf requested within this time counts as in use, which protects it from eviction. Active clients poll more often
- * than this.
+ * A leaf certificate is considered in use, and protected from eviction, for this long after a request. Active clients
+ * poll more often than this.
  */
 const IN_USE_MS = 15 * 60_000
 
@@ -91,8 +91,8 @@ function wakeAll(waiting: Iterable<() => void>): void {
 }
 
 /**
- * Returns the time until which requests for a service's first leaf keep waiting instead of failing with `error`. The
- * requests wait because the CA may only be restarting.
+ * Returns the deadline after which requests for a service's first leaf certificate fail with `error`. CA_NOT_READY gets
+ * a grace period, because the CA may only be restarting. Other errors fail the requests immediately.
  */
 function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
@@ -174,7 +174,7 @@ export class LeafCache {
     }
   }
 
-  /** @throws CA_NOT_READY if the CA roots stay unavailable */
+  /** Waits for the CA roots and returns their cluster ID. @throws CA_NOT_READY if the CA roots stay unavailable */
   async #clusterId(deadline: number, signal: AbortSignal): Promise<string> {
     for (;;) {
       const known = this.#dependencies.state.read((tx) => tx.caRoots()).value?.ClusterID ?? ''
@@ -196,7 +196,7 @@ export class LeafCache {
     return [...this.#manager.leafs.values()].map(({ authorityKeyId }) => authorityKeyId)
   }
 
-  /** Sets the one listener, which is called when the cached leaf certificates may have changed. */
+  /** Sets the callback to run when the cached leaf certificates may have changed. Replaces any previous callback. */
   onChange(listener: () => void): void {
     this.#onChange = listener
   }

@@ -110,7 +110,7 @@ function makeProxyConfigWatcher(
   )
 }
 
-/** Adds what this server's proxies trust to its report for the primary. */
+/** Reports to the primary datacenter which CAs this server's proxies trust, as part of the server's trust report. */
 function reportProxyTrust(
   { config: { datacenter } }: CoreOptions,
   { clock }: CoreDependencies,

@@ -29,7 +29,10 @@ export function nodeIdOf(dataDir: string, configured: string | undefined, random
   return id
 }
 
-/** @param replaceable - whether to treat a file with an invalid ID as missing */
+/**
+ * Reads the node ID file. Returns undefined if the file is missing.
+ * @param replaceable - whether to treat a file with an invalid ID as missing
+ */
 function readStored(path: string, replaceable: boolean): string | undefined {
   let text: string
   try {

@@ -63,7 +63,10 @@ export function makeReload(parts: ReloadDependencies): () => Promise<void> {
   }
 }
 
-/** Whether a certificate, key or CA has changed, which the configuration does not show if the paths are the same. */
+/**
+ * Whether the contents of a certificate, key or CA file have changed. Comparing configurations is not enough, because
+ * they contain only the paths.
+ */
 function hasNewTlsFiles(before: Settings, after: Settings): boolean {
   return (['server', 'https', 'grpc'] as const).some((port) => {
     const [old, next] = [before[port], after[port]]

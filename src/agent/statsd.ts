@@ -5,7 +5,7 @@
  * Counters are sent as deltas since the last flush, and timings as individual samples. If a series had more samples
  * than are retained, the sample rate is set accordingly.
  *
- * Source: statsd's public description of its metric types; DogStatsD's of its datagrams.
+ * Source: statsd's public description of its metric types; DogStatsD's description of its datagram format.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { isIPv6 } from 'node:net'
@@ -70,7 +70,7 @@ export class StatsdSender {
   *#lines(): Generator<string> {
     const { gauges, counters, samples } = this.#dependencies.metrics
     for (const { name, labels, value } of gauges.values()) {
-      // Plain statsd treats a signed gauge value as a delta.
+      // Skip negative gauges for plain statsd, which would interpret the signed value as a delta.
       if (value >= 0 || this.#options.tags !== undefined) yield this.#line(this.#gaugeName(name), labels, `${value}|g`)
     }
     for (const counter of counters.values()) {

@@ -70,7 +70,10 @@ const isLinkLocal = within('169.254.0.0/16', 'fe80::/10')
 /** Whether an address is in a private IPv4 range of RFC 1918 or RFC 6598. */
 const isPrivate = within('10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10')
 
-/** Whether two listen addresses overlap: they are equal, or one is the wildcard address. Unix sockets have no port. */
+/**
+ * Whether two listen addresses overlap: they are equal, or one is the wildcard address. A Unix socket never overlaps,
+ * because it uses no port.
+ */
 export function addressesOverlap(left: string, right: string): boolean {
   if (left.startsWith(UNIX_PREFIX) || right.startsWith(UNIX_PREFIX)) return false
   const all = (address: string) => address === '0.0.0.0' || address === '::'

@@ -11,7 +11,7 @@ const MAX_RETAINED = 10_000
 const MAX_RECIPIENTS = 16
 const S3_KEYS = ['region', 'prefix', 'credentials_file'].map((key) => `backup.s3.${key}`)
 
-/** Returns undefined if backups are off. */
+/** Builds the settings for scheduled backups. Returns undefined if backups are disabled. */
 export function buildBackup(reader: TreeReader): BackupSettings | undefined {
   const recipients = reader.strings('backup.recipients')
   if (recipients.length === 0) return undefined
@@ -32,7 +32,7 @@ export function buildBackup(reader: TreeReader): BackupSettings | undefined {
   }
 }
 
-/** Returns undefined if the audit log is off. */
+/** Builds the audit log settings. Returns undefined if the audit log is disabled. */
 export function buildAuditLog(reader: TreeReader): AuditLogConfig | undefined {
   if (!reader.bool('audit_log.enabled')) return undefined
   const dataDir = reader.text('data_dir')
@@ -46,7 +46,10 @@ export function buildAuditLog(reader: TreeReader): AuditLogConfig | undefined {
   }
 }
 
-/** Reports invalid settings to `problem`. No message repeats a recipient or URL, which could contain a secret. */
+/**
+ * Validates the backup and audit log settings, and calls `problem` for each error. The messages never quote a recipient
+ * key or a URL, because these values could contain a secret.
+ */
 export function validateBackup(reader: TreeReader, problem: (key: string, reason: string) => void): void {
   for (const key of ['audit_log.rotate_bytes', 'audit_log.rotate_max_files']) {
     if (reader.number(key) < 0) problem(key, 'it must not be negative')

@@ -31,7 +31,10 @@ export function buildClusterId(reader: TreeReader, problems: ConfigProblems): st
   return ''
 }
 
-/** Returns `connect.ca_cert_file` and `connect.ca_key_file`. The CA reads the files, because they change while it runs. */
+/**
+ * Returns the paths in `connect.ca_cert_file` and `connect.ca_key_file`. The files are not read here: they can change
+ * at run time, so the mesh CA reads them itself.
+ */
 export function buildCaFiles(reader: TreeReader, problems: ConfigProblems): RuntimeConfig['connect']['caFiles'] {
   const [certFile, keyFile] = [reader.text('connect.ca_cert_file'), reader.text('connect.ca_key_file')]
   if (certFile === '' && keyFile === '') return undefined

@@ -75,7 +75,7 @@ interface Faults {
   warn(line: string): void
 }
 
-/** Validates the cipher suites, and that a CA is configured wherever certificates are verified. */
+/** Checks that the cipher suites are supported, and that every interface that verifies certificates has a CA. */
 export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader: TreeReader, faults: Faults): void {
   for (const key of ['tls_cipher_suites', ...INTERFACES.map((name) => `tls.${name}.tls_cipher_suites`)]) {
     for (const suite of cipherSuitesOf(reader.text(key))) {
@@ -91,7 +91,7 @@ export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader
     // error, and the port simply rejects all clients.
     ...(ports.grpcTls < 0 || optionalPorts.includes('grpcTls') ? [] : [['grpc', tls.grpc] as const]),
   ]
-  // Without a configured CA, Node would trust every public CA.
+  // Require a CA for `verify_incoming`: without one, Node would accept client certificates from every public CA.
   for (const [name, { verifyIncoming, caFile, caPath }] of served) {
     if (!verifyIncoming || caFile !== '' || caPath !== '') continue
     faults.conflict(`"tls.${name}.verify_incoming"`, `verification requires a CA: set "tls.${name}.ca_file"`)
@@ -99,7 +99,10 @@ export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader
   validateOutgoing(tls.internalRpc, faults)
 }
 
-/** Outgoing RPC uses TLS only if a CA, a certificate and its key are all configured. */
+/**
+ * Validates the settings for verifying outgoing RPC connections, which use TLS only if a CA, a certificate and its key
+ * are all configured.
+ */
 function validateOutgoing(rpc: TlsInterfaceConfig, faults: Faults): void {
   if (!rpc.verifyOutgoing) return
   const key = `"tls.internal_rpc.${rpc.verifyServerHostname ? 'verify_server_hostname' : 'verify_outgoing'}"`

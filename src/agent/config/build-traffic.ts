@@ -1,5 +1,5 @@
 /**
- * Builds and validates the tracing and access log defaults of this server's Envoys.
+ * Builds and validates the tracing and access log defaults for the Envoy proxies that this server configures.
  */
 import { isIP } from 'node:net'
 import { type HostPort, parseHostPort } from '#base'
@@ -18,7 +18,10 @@ export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
   }
 }
 
-/** Reports invalid settings to `problem`. No message repeats the endpoint, which could contain a password. */
+/**
+ * Validates the tracing settings, and calls `problem` for each error. The messages never quote the OTLP endpoint,
+ * because it could contain a password.
+ */
 export function validateProxyTelemetry(reader: TreeReader, problem: (key: string, reason: string) => void): void {
   const endpoint = reader.text(ENDPOINT)
   if (endpoint !== '' && !collectorOf(endpoint)) {
@@ -28,7 +31,7 @@ export function validateProxyTelemetry(reader: TreeReader, problem: (key: string
   if (!(percent >= 0 && percent <= 100)) problem(SAMPLING, 'it must be between 0 and 100')
 }
 
-/** Also accepts `http://HOST:PORT`, which is how OpenTelemetry's SDKs write such an endpoint. */
+/** Parses the collector's address as `HOST:PORT` or as `http://HOST:PORT`, the form that OpenTelemetry SDKs use. */
 function collectorOf(text: string): HostPort | undefined {
   const found = parseHostPort(text.replace(/^http:\/\/(.*?)\/?$/, '$1'), OTLP_GRPC_PORT)
   if (!found || found.port === 0) return undefined

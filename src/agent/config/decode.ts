@@ -67,8 +67,8 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // If a JSON key appears twice, the later section replaces the earlier section. Errors in the replaced section are
-    // therefore only warnings.
+    // If a JSON key appears twice, report errors in the first occurrence only as warnings. In the parsed object, the
+    // second occurrence has overwritten the first.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)

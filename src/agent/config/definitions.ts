@@ -69,8 +69,8 @@ export function apiFieldNameOf(key: string): string | undefined {
 }
 
 /**
- * Keys that determine a check's type. A check with none of them would be rejected with a misleading error about a
- * missing `ttl`.
+ * Keys that determine a check's type. They are used to detect checks that set only the legacy `script` key, which would
+ * otherwise fail with a misleading error about a missing `ttl`.
  */
 const CHECK_KINDS: readonly string[] = [
   ...['http', 'tcp', 'udp', 'grpc', 'h2ping', 'args', 'script_args', 'os_service', 'ttl'],
@@ -169,7 +169,8 @@ function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {
   for (const [key, value] of Object.entries(tree)) {
     const name = apiFieldNameOf(key)
     const spec = table[key]
-    // A check's `id` and `check_id` are synonyms, and only `CheckID` is valid in every request body.
+    // A check's `id` and `check_id` are synonyms. Map both to `CheckID`, the only spelling that all registration
+    // endpoints accept.
     const bodyName = key === 'id' && Object.hasOwn(table, 'check_id') ? 'CheckID' : name
     if (bodyName !== undefined && spec) out[bodyName] = bodyValue(value, spec)
   }

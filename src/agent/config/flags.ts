@@ -152,9 +152,9 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
 /**
  * Separates agent flags from positional arguments, for commands that accept both.
  *
- * @param isOther - decides whether the word after an empty `-name=` is a positional argument. Any other word in that
- *   position may be a secret. Such a word is returned with the flags, because the flag parser never prints it in
- *   errors.
+ * @param isOther - returns true if a word that follows an empty `-name=` is a real positional argument. If it returns
+ *   false, the word may be a mistyped secret, as in `-encrypt= KEY`. The word is then passed on to the flag parser,
+ *   which rejects it without printing it.
  */
 export function separateFlags(
   words: readonly string[],

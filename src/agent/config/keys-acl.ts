@@ -20,7 +20,7 @@ export const ACL_KEYS: KeyTable = {
     ),
     token_ttl: used(
       'duration',
-      'How long a token resolved by the primary is cached in a secondary, together with the token’s policies and roles',
+      'How long a secondary datacenter caches a token that it resolved through the primary, together with the token’s policies and roles',
       {
         default: 30_000,
       },
@@ -44,7 +44,7 @@ export const ACL_KEYS: KeyTable = {
       initial_management: used('string', 'Secret ID of the initial management token', { secret: true }),
       local_management: used(
         'string',
-        'Secret ID of a management token that is valid only in this datacenter, for administering a secondary that joins by invitation. Setting it enables token replication',
+        'Secret ID of a management token that is valid only in this datacenter. Use the token to administer a secondary datacenter that joins the federation by invitation. Setting this key enables token replication',
         { secret: true },
       ),
       replication: used('string', 'Token that a secondary uses to replicate from the primary', { secret: true }),

@@ -7,20 +7,20 @@ export const BACKUP_KEYS: KeyTable = {
   backup: section('Scheduled, encrypted snapshots', {
     recipients: used(
       'strings',
-      'Public keys, from `hanse snapshot keygen`, whose private keys can decrypt the backups. Setting this key turns backups on',
+      'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any matching private key can decrypt them. Backups are enabled if this list is not empty',
     ),
     interval: used('duration', 'Time between backups; at least 1s', { default: 3_600_000 }),
     retain: used('int', 'Number of backups to keep in each destination; at most 10000', { default: 48 }),
     directory: used('string', 'Directory for the backups', {
       unset: '`backups` in the data directory, unless `backup.s3.bucket_url` is set',
     }),
-    s3: section('A bucket of S3 or a compatible server', {
+    s3: section('Upload backups to an S3 or S3-compatible bucket', {
       bucket_url: used('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
       region: used('string', 'Region of the bucket', { default: 'us-east-1' }),
       prefix: used('string', 'Prefix of the object keys, such as `hanse/`'),
       credentials_file: used(
         'string',
-        'AWS shared credentials file with `aws_access_key_id` and `aws_secret_access_key`, which is read for each backup',
+        'AWS shared credentials file with `aws_access_key_id` and `aws_secret_access_key`. The file is read again for each backup',
       ),
     }),
   }),

@@ -64,7 +64,7 @@ export const CHECK_KEYS: KeyTable = {
   ...known('script:s namespace:s partition:s'),
 }
 
-/** A check nested in a service belongs to that service and is registered with the service's token. */
+/** A check nested in a service has no `service_id` or `token` key, because it inherits both from the service. */
 const { service_id: _serviceId, token: _token, ...SERVICE_CHECK } = CHECK_KEYS
 export const SERVICE_CHECK_KEYS: KeyTable = SERVICE_CHECK
 

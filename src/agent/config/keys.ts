@@ -89,13 +89,13 @@ const JOIN_KEYS: KeyTable = {
   federation: section('Trust between datacenters. This section is specific to Hanse', {
     invitation_file: used(
       'string',
-      'File with the output of `hanse federation invite`, with which this datacenter joins. It replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may appear later, and is not needed after the join',
+      'File with the invitation (the output of `hanse federation invite`) that this datacenter uses to join the federation. The invitation replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may be created after the server starts, and is not needed after the join',
     ),
     server_ca: section(
       'In the primary: your own CA for the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
       {
         cert_file: used('string', 'CA certificate (PEM), optionally followed by its chain'),
-        key_file: used('string', 'Private key of that certificate (PEM)'),
+        key_file: used('string', 'Private key of the CA certificate (PEM)'),
       },
     ),
   }),
@@ -120,14 +120,14 @@ const JOIN_KEYS: KeyTable = {
     }),
     ca_config: used(
       'any',
-      'In the primary: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` names the trust domain',
+      'In the primary: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain',
       {
         secret: true,
       },
     ),
     ca_cert_file: used(
       'string',
-      "In the primary: a PEM file with a CA from your own PKI, which becomes the mesh's root. The server picks up a renewed file without a restart",
+      "In the primary: a PEM file with a CA certificate from your own PKI, to use as the mesh's root CA. The server picks up a renewed file without a restart",
     ),
     ca_key_file: used('string', 'The PEM file with the private key of `ca_cert_file`'),
     ...known('enable_serverless_plugin:b'),
@@ -145,19 +145,23 @@ const LOG_KEYS: KeyTable = {
   log_rotate_max_files: used('int', 'Number of rotated log files to retain; 0 retains all, and -1 retains none', {
     default: 0,
   }),
-  traffic: section('Observed traffic between services', {
-    enabled: used('bool', 'Collect traffic figures from the proxies that are connected to this server', {
+  traffic: section('Metrics, access logs and tracing of traffic between services', {
+    enabled: used('bool', 'Collect traffic metrics from the proxies that are connected to this server', {
       default: true,
     }),
-    access_logs: used('bool', 'Make Envoys log each request or connection, unless `AccessLogs` is enabled for them', {
-      default: false,
-    }),
-    tracing: section('OpenTelemetry tracing by the Envoys that have no tracer of their own', {
+    access_logs: used(
+      'bool',
+      'Enable default access logs in Envoy. A proxy that already enables `AccessLogs` uses those settings instead',
+      {
+        default: false,
+      },
+    ),
+    tracing: section('OpenTelemetry tracing in Envoy. Does not apply to proxies that already configure a tracer', {
       otlp_endpoint: used(
         'string',
         '`HOST:PORT` of an OTLP/gRPC receiver without TLS. Setting this key turns tracing on',
       ),
-      sampling_percent: used('float', 'Share of the requests without a trace that start one, from 0 to 100', {
+      sampling_percent: used('float', 'Percentage (0 to 100) of untraced requests for which Envoy starts a new trace', {
         default: 10,
       }),
     }),
@@ -299,7 +303,11 @@ export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
       reload: true,
     }),
     config_entries: section('Initial config entries of the datacenter', {
-      bootstrap: used('any', 'Entries that the primary’s leader creates if they do not exist', { reload: true }),
+      bootstrap: used(
+        'any',
+        'Config entries to create if they do not exist yet. Only the leader of the primary datacenter creates them',
+        { reload: true },
+      ),
     }),
   },
 }

@@ -33,9 +33,8 @@ names as in Consul. \`hanse validate FILE\` checks a file without starting anyth
 - **Reload**: \`hanse reload\` and SIGHUP apply the keys marked "yes" in the reload column. All other keys require a restart.
   A reload that disables a \`verify_*\` setting logs a warning.
 - **Automatic reload** (\`auto_reload_config\`) polls the files every 2 s, and reloads once they have been stable for 0.5 s.
-  If a file becomes empty, the agent logs a warning and waits; \`hanse reload\` and SIGHUP load the empty file anyway. If a tool
-  can pause while writing a file, have it write a temporary file and rename that.
-- **Legacy keys** are still accepted, and their description names the current key. Values marked "(secret)" are redacted
+  If a file becomes empty, the agent logs a warning and postpones the reload; \`hanse reload\` and SIGHUP load the empty file anyway. To avoid reloading a half-written file, write to a temporary file and then rename it.
+- **Legacy keys** are still accepted, and their descriptions give the current names. Values marked "(secret)" are redacted
   wherever the configuration is shown.
 `
 

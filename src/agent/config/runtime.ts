@@ -142,8 +142,8 @@ export type StoreConfig =
   | {
       readonly kind: 'sqlite'
       /**
-       * Whether `store.engine` was set explicitly. If it was not, a server that already has etcd data continues to use
-       * etcd.
+       * Whether `store.engine` was set explicitly. Without an explicit engine, a server that already has etcd data
+       * continues to use etcd.
        */
       readonly chosen: boolean
       /** Managed etcd settings, used if the data directory already contains an etcd member. */
@@ -193,7 +193,7 @@ export interface AutopilotSettings {
   readonly serverStabilizationTimeMs: number
 }
 
-/** The audit log's file, or `-` for standard output. */
+/** Audit log settings. `file` is a path, or `-` for standard output. */
 export interface AuditLogConfig {
   readonly file: string
   readonly rotation: LogRotation
@@ -215,13 +215,13 @@ export interface LogRotation {
 export interface RuntimeConfig {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** Whether `primaryDatacenter` was set, and is not the default. */
+  /** Whether the configuration sets the primary datacenter explicitly. */
   readonly namesPrimary: boolean
   readonly nodeName: string
   /** The configured node ID. If undefined, the agent generates an ID once and stores it in the data directory. */
   readonly nodeId: string | undefined
   readonly nodeMeta: Readonly<Record<string, string>>
-  /** Both fields are empty unless they are configured. */
+  /** The node's region and zone. Each is '' if it is not configured. */
   readonly locality: { readonly region: string; readonly zone: string }
   /** The data directory. May be empty with -dev, in which case the agent uses a temporary directory. */
   readonly dataDir: string
@@ -271,7 +271,7 @@ export interface RuntimeConfig {
   /** Maximum number of `retry_join` attempts. 0 retries forever. */
   readonly retryJoinMaxAttempts: number
   readonly primaryGateways: readonly string[]
-  /** Paths, each of which is empty if unset. */
+  /** Paths of the federation invitation and of the CA for server certificates. Each is '' if unset. */
   readonly federation: {
     readonly invitationFile: string
     readonly serverCa: { readonly certFile: string; readonly keyFile: string }
@@ -285,7 +285,7 @@ export interface RuntimeConfig {
     readonly authority: CAConfiguration
     /** The cluster ID, which determines the trust domain of a new federation. If empty, a random ID is used. */
     readonly clusterId: string
-    /** The files from which the primary takes the mesh's root; undefined if it generates the root. */
+    /** The files of an operator-supplied mesh root CA. Undefined if the primary datacenter generates the root CA. */
     readonly caFiles: { readonly certFile: string; readonly keyFile: string } | undefined
   }
 
@@ -311,7 +311,7 @@ export interface RuntimeConfig {
   readonly pidFile: string
   /** Whether a change to a configuration file triggers a reload. */
   readonly autoReload: boolean
-  /** `traffic.enabled`. */
+  /** Whether this server collects traffic metrics from its proxies (`traffic.enabled`). */
   readonly collectsTraffic: boolean
   readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig

@@ -46,8 +46,8 @@ export interface KeySpec {
 export interface FixedSetting {
   readonly value: string | number | boolean
   /**
-   * The error message for configuring any value other than the fixed value. Set only if another value would request a
-   * restriction that Hanse does not implement.
+   * If set, configuring any other value fails with this message instead of causing a warning. Used for settings that
+   * would enable a security restriction that Hanse does not implement.
    */
   readonly refused?: string
 }

@@ -32,7 +32,7 @@ export interface TextEntry {
   readonly key: string
   readonly value: TextValue
   readonly position: Position | undefined
-  /** Whether the key occurs again later, so that the parsed object does not contain this value. */
+  /** Whether a later duplicate of the key overwrote this value in the parsed object. */
   readonly isReplaced: boolean
 }
 

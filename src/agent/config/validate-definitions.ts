@@ -21,7 +21,7 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
     const named = `"${String(body.Name ?? '')}": ${problem}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: definitionSourcePosition(body), problem: named }))
   }
-  // Definitions without a name have already been reported.
+  // Skip definitions without a name: definitions.ts has already reported them as errors.
   const isNamed = ({ Name }: ServiceDefinitionBody) => typeof Name === 'string' && Name !== ''
   const definitions = { services: config.services.filter(isNamed), checks: config.checks.filter(isNamed) }
   const rules = { scripts: config.scriptChecks !== 'none' }

@@ -341,8 +341,7 @@ const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
 /**
- * Timeout settings for which zero selects the default value, as users expect. Otherwise a zero timeout would expire
- * immediately.
+ * Timeout settings for which zero means "use the default". Taken literally, a zero timeout would expire immediately.
  */
 const TIMEOUTS = [
   'limits.https_handshake_timeout',

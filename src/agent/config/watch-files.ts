@@ -136,7 +136,10 @@ function statFiles(paths: readonly string[]): FileStates {
   return new Map(paths.flatMap((path) => statesOf(path, true)))
 }
 
-/** An unreadable path also counts as a change, so that the reload reports the error. */
+/**
+ * Returns the state of a file, or of a directory's files. If `stat` fails, the error code becomes the fingerprint. A
+ * file that becomes unreadable thus triggers a reload, which reports the error.
+ */
 function statesOf(path: string, enter: boolean): [string, FileState][] {
   try {
     const stat = statSync(path)

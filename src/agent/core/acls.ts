@@ -56,7 +56,10 @@ export function aclPort(
   }
 }
 
-/** Returns the secret with which this datacenter calls the primary. A stored secret overrides the configured token. */
+/**
+ * Returns the replication token that this datacenter sends in RPCs to the primary. A token in the state store takes
+ * precedence over the agent's replication token.
+ */
 export function replicationSecret(state: State, tokens: AgentTokens): string {
   return state.read(storedReplicationSecret).value ?? tokens.get('replication')
 }

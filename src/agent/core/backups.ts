@@ -26,7 +26,8 @@ export function createBackups(
       return dataSet?.Origin && dataSet.Origin !== UNKNOWN_ORIGIN ? dataSet.Origin : dataSet?.ID
     },
     async snapshot() {
-      // A server that is cut off from the store must not save old data under a new date.
+      // Require up-to-date state, so that a server that cannot reach the store does not save stale data as a new
+      // backup.
       await state.consistent()
       return (await endpoints.snapshots.saveForBackup()).archive
     },

@@ -37,15 +37,20 @@ export function clientAgentVerificationOf(
   }
 }
 
-/** The port reads a root's subject from the ordinary PEM block, and OpenSSL keeps the first block of a certificate. */
+/**
+ * Returns the PEM text with which the RPC port trusts a mesh root. A root that needs explicit trust settings appears
+ * twice. The block with the trust settings comes first, because OpenSSL ignores later duplicates of a certificate. The
+ * ordinary block follows, because the RPC port parses the root's subject from it.
+ */
 function withTrustSettings(rootPem: string): string {
   const anchor = asTrustAnchor(rootPem)
   return anchor === rootPem ? rootPem : anchor + rootPem
 }
 
 /**
- * Once the binding is enforced, another datacenter's named intermediate cannot vouch for a client agent of this one.
- * Certificates from before the binding stay valid, because an agent needs its certificate to request the next one.
+ * Whether the CA with the subject `issuer` may sign certificates for this datacenter's client agents. When issuer
+ * binding is enforced, an intermediate CA is rejected if its subject belongs to another datacenter. Certificates issued
+ * before issuer binding was enabled stay valid, because an agent needs its current certificate to request a renewal.
  */
 function isAcceptedIssuer(tx: ReadTx, datacenter: string, issuer: string): boolean {
   const trust = tx.federationTrust()

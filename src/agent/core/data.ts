@@ -22,8 +22,7 @@ import type { CoreDependencies, CoreOptions } from './options.ts'
 /** How long startup waits for every join address to have been tried once. */
 const FIRST_JOIN_TIMEOUT_MS = 5_000
 /**
- * Interval at which a server that is waiting for the other servers checks whether any of them already uses a separate
- * store.
+ * How often a server, while waiting to bootstrap etcd, checks whether another server already uses a separate store.
  */
 const CONFLICT_POLL_MS = 3_000
 
@@ -105,7 +104,7 @@ async function openSharedStore(
   const joins = options.moveFrom === undefined
   const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
   if (conflict) throw conflict
-  // A server with a separate store may appear while this server is waiting for the others.
+  // Repeat the check while waiting for etcd, because a server with a separate store may join the LAN pool later.
   let waiting = isNew && joins
   const look = async () => {
     const found = waiting ? await oneDataSet.findConflict({ joins }) : undefined

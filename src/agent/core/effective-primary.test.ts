@@ -1,5 +1,6 @@
 /**
- * Which of a promotion, an invitation and `primary_datacenter` names the primary, across restarts.
+ * Tests which source determines the primary datacenter across restarts: a promotion, an invitation or the
+ * `primary_datacenter` setting.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'

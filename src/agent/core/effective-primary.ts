@@ -1,9 +1,11 @@
 /**
- * Tracks the effective primary of a running server, which a promotion or an invitation can change at any time.
+ * Tracks which datacenter a running server treats as the primary. Promoting a datacenter or redeeming an invitation can
+ * change the primary at any time.
  *
- * The store decides (federation/trust/effective-primary.ts), so all servers of a datacenter agree, including a new
- * server with an outdated configuration. While the store overrules `primary_datacenter`, a file in the data directory
- * records both names. The file tells an outdated setting from one that an operator has edited since.
+ * The primary recorded in the store (federation/trust/effective-primary.ts) overrides the `primary_datacenter` setting.
+ * All servers of a datacenter therefore agree, even a new server with an outdated configuration. `primary.json` in the
+ * data directory records both the stored primary and the overridden setting. If the setting no longer matches that file
+ * at startup, an operator has edited the setting, and the edit overrides the store.
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +18,7 @@ type Configured = Pick<RuntimeConfig, 'primaryDatacenter' | 'namesPrimary' | 'pr
 
 interface Cached {
   readonly Primary: string
-  /** The value of `primary_datacenter` that `Primary` overruled; empty if it was not set. */
+  /** The value of `primary_datacenter` that `Primary` overrode, or '' if the setting was absent. */
   readonly Configured: string
 }
 
@@ -32,7 +34,7 @@ export class EffectivePrimary {
   #stored: NamedPrimary | undefined
   #cancelWatch = () => {}
 
-  /** @param configured - returns the current configuration, in which a reload can change the gateways */
+  /** @param configured - returns the current configuration; a getter because a reload can change `primary_gateways` */
   constructor(dataDir: string, configured: () => Configured, log: Logger) {
     this.#path = join(dataDir, 'primary.json')
     this.#configured = configured
@@ -54,7 +56,10 @@ export class EffectivePrimary {
     return [...configured, ...(this.#stored?.Gateways ?? [])]
   }
 
-  /** Removing the setting is no edit. Otherwise the default would make this datacenter a second primary. */
+  /**
+   * Whether an operator has changed `primary_datacenter` since `primary.json` was written. Removing the setting is not
+   * treated as a change: the setting defaults to the local datacenter, which would become a second primary.
+   */
   get #isEdited(): boolean {
     return this.#setting !== '' && this.#cached !== undefined && this.#cached.Configured !== this.#setting
   }
@@ -69,7 +74,7 @@ export class EffectivePrimary {
     })
   }
 
-  /** Follows the store from now on. @throws the store's error */
+  /** Reads the primary datacenter from the store, and watches it for changes. @throws the store's error */
   async follow(state: State): Promise<void> {
     if (this.#isEdited) await this.#applyEdit(state)
     const read = () => {
@@ -84,7 +89,10 @@ export class EffectivePrimary {
     this.#cancelWatch()
   }
 
-  /** Lets an operator promote by editing the configuration, even after `hanse federation promote` was used. */
+  /**
+   * Writes an edited `primary_datacenter` to the store. An operator can thus change the primary through the
+   * configuration, even after `hanse federation promote` has stored a different primary.
+   */
   async #applyEdit(state: State): Promise<void> {
     const Datacenter = this.#configuredName
     const { value: overruled } = await state.write((tx) => {
@@ -94,7 +102,10 @@ export class EffectivePrimary {
       return stored
     })
     if (overruled === undefined) return
-    this.#log.warn('primary_datacenter was edited, and overrules the stored primary', { stored: overruled, Datacenter })
+    this.#log.warn(
+      'primary_datacenter has changed in the configuration, so it replaces the primary recorded in the store',
+      { stored: overruled, Datacenter },
+    )
   }
 
   #use(stored: NamedPrimary | undefined): void {
@@ -120,7 +131,7 @@ export class EffectivePrimary {
   }
 }
 
-/** A missing or damaged file is ignored, because the store names the primary too. */
+/** Reads `primary.json`. A missing or corrupt file is ignored, because the store also records the primary. */
 function readCached(path: string): Cached | undefined {
   try {
     const { Primary, Configured } = JSON.parse(readFileSync(path, 'utf8')) as Partial<Cached>

@@ -6,7 +6,10 @@ import { parseGateway } from '../gateway-addresses.ts'
 import type { CoreNetwork } from './network.ts'
 import type { CoreOptions } from './options.ts'
 
-/** Call this before the endpoints are created, because it registers RPC operations. */
+/**
+ * Creates the service that handles federation invitations. The service registers RPC operations, so it must be created
+ * before the RPC endpoints.
+ */
 export function createInvitations(
   { config, identity, primary }: CoreOptions,
   federation: Federation,

@@ -165,8 +165,8 @@ export class Leadership {
     try {
       const leader = parseLeaseHolder((await this.#lease.holder()) ?? '')
       if (this.leading) return this.#self
-      // If the lease names this server itself, the lease is left over from an earlier term and no leader tasks are
-      // running.
+      // This server is not the leader. If the lease still lists it as the holder, the lease is left over from an
+      // earlier term, so report that there is no leader.
       const other = leader && formatLeaseHolder(leader) !== formatLeaseHolder(this.#self) ? leader : undefined
       const before = this.#seen?.leader.name
       this.#seen = other && { leader: other, atMs: clock.nowMs() }
@@ -269,7 +269,8 @@ export class Leadership {
     this.#ending = this.#ending.then(async () => {
       for (const task of running) await task.stop()
     })
-    // A task that hangs because the store is unavailable must not block this server from campaigning again.
+    // Limit the wait: a task can hang while the store is unavailable, and must not keep this server out of the next
+    // election.
     await Promise.race([this.#ending, sleep(this.#dependencies.clock, STOP_TIMEOUT_MS)])
   }
 

@@ -48,7 +48,7 @@ export function createMeshCa(
   return ca
 }
 
-/** Returns a problem while the primary cannot use the files that its root is to come from. */
+/** Returns a problem for the federation status if the configured root CA certificate or key file is unusable. */
 export function meshCaProblems(ca: CADriver | undefined): readonly FederationProblem[] {
   const problem = ca?.rootFilesProblem()
   if (problem === undefined) return []
@@ -57,7 +57,7 @@ export function meshCaProblems(ca: CADriver | undefined): readonly FederationPro
     {
       Code: 'MESH_CA_FILES_UNUSABLE',
       Message: `${effect}: ${problem}`,
-      Hint: 'correct the files "connect.ca_cert_file" and "connect.ca_key_file"; the server reads them again by itself',
+      Hint: 'fix the files that "connect.ca_cert_file" and "connect.ca_key_file" point to; the server reloads them automatically',
     },
   ]
 }

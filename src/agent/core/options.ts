@@ -9,7 +9,10 @@ import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
 import type { EffectivePrimary } from './effective-primary.ts'
 
 export interface CoreOptions {
-  /** The configuration at startup, except that `primaryDatacenter` is always the effective primary. */
+  /**
+   * The configuration at startup, except for `primaryDatacenter`: that field always returns the current primary, which
+   * can change at run time.
+   */
   readonly config: RuntimeConfig
   readonly primary: EffectivePrimary
   readonly nodeId: string

@@ -125,7 +125,8 @@ export async function listen(
     )
   }
   const datacenterOf = ({ peerNames }: ConnectionInfo) => datacenterOfCertificate(peerNames, config.domain)
-  // Until the store is open, this server does not know which datacenters were evicted.
+  // Drop WAN gossip from mesh gateways until the store is open. Before then, this server cannot check whether the
+  // sender's datacenter was evicted from the federation.
   const wanGossip = () =>
     parts.gate.isInformed || !config.connect.enableMeshGatewayWanFederation ? parts.gossip : undefined
   const wan: WanTls = {

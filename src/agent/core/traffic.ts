@@ -1,15 +1,17 @@
 /**
- * Creates the store of the traffic that this server's proxies report, and keeps its metrics.
+ * Creates the in-memory store for the traffic metrics that proxies report, and publishes gauges of the store's size.
  */
 import type { Timer } from '#base'
 import { TrafficStore } from '#traffic'
 import type { ComponentStack } from '../component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** How often the store frees old data even if nothing reports or reads. The timer runs only while it has any. */
+/**
+ * How often expired traffic data is freed, even without reports or queries. The timer stops while the store is empty.
+ */
 const EXPIRY_INTERVAL_MS = 10_000
 
-/** Returns undefined if `traffic.enabled` is false. */
+/** Creates the traffic store and its expiry timer. Returns undefined if `traffic.enabled` is false. */
 export function startTrafficStore(
   { config }: CoreOptions,
   { clock, metrics }: CoreDependencies,

@@ -233,8 +233,8 @@ for (const { blindness, least } of [
       assert.ok(quorums(servers.values()) <= 1, `seed ${seed}: two etcds`)
       bootstrapped += quorums(servers.values())
     }
-    // In the other runs the servers wait, and report for which peers: a server must not bootstrap if others may already
-    // have.
+    // In the remaining runs, the servers keep waiting and report which peers are missing. This is correct, because the
+    // missing peers may have bootstrapped etcd already.
     assert.ok(bootstrapped >= RUNS * least, `only ${bootstrapped} of ${RUNS} runs bootstrapped`)
   })
 }

@@ -10,8 +10,8 @@
  *
  * - Each server has a nonce that changes whenever its view changes, and the digest covers all nonces. Once a server
  *   makes a new proposal, that server no longer counts towards the previous proposal, which covers the old nonce.
- * - A server makes no new proposal if a majority of the members of an earlier proposal have disappeared, because those
- *   members may have bootstrapped etcd.
+ * - A server stops proposing if it has lost contact with most members of an earlier proposal, because those members may
+ *   have bootstrapped etcd.
  *
  * So if two proposals share a server, at most one of them reaches etcd quorum. Servers that have never seen each other
  * can still form separate clusters: as with Consul, `bootstrap_expect` should be more than half of the servers.
@@ -27,8 +27,8 @@ import type { EtcdCandidate } from './candidates.ts'
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
 /**
- * Prefix of every nonce. Servers of earlier releases omit the prefix, and their cluster token is only the digest of the
- * members, without the unique suffix.
+ * Nonce prefix that advertises support for the unique suffix in etcd cluster tokens. Servers of earlier releases send
+ * no prefix. If any server omits it, the cluster token is only the digest of the member list.
  */
 const NONCE_PREFIX = '+'
 const TOKEN_SUFFIX_CHARACTERS = 8
@@ -86,7 +86,7 @@ export class EtcdBootstrap {
     return this.#nonce
   }
 
-  /** @param others - all other live servers that advertise their etcd phase */
+  /** Chooses this server's next step. @param others - all other live servers that advertise their etcd phase */
   decide(others: readonly EtcdCandidate[]): BootstrapDecision {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }

@@ -7,7 +7,9 @@ import type { Member } from '#gossip'
 /** Name of the LAN gossip tag. */
 export const ETCD_TAG = 'etcd'
 
-/** Servers that advertise a schema version below this one run a Hanse release that cannot reconcile etcd membership. */
+/**
+ * Minimum schema version that a server must advertise to reconcile etcd membership. Older releases lack that feature.
+ */
 const MIN_RECONCILER_SCHEMA = 2
 
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const

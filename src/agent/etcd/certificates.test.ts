@@ -1,5 +1,5 @@
 /**
- * Tests that a certificate that other etcd members would reject is rejected before etcd starts.
+ * Tests that startup fails early if the other etcd members would reject this server's certificate.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

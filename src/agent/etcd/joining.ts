@@ -70,7 +70,10 @@ export async function joinEtcdCluster(
   }
 }
 
-/** @returns the members, or undefined if the learner was just added and the list must be read again */
+/**
+ * Makes one attempt to add this server as a learner.
+ * @returns the members, or undefined if the learner was just added and the list must be read again
+ */
 async function attempt(self: InitialMember, { peers, membership, log, signal }: JoiningDependencies, late: boolean) {
   const call = { signal, timeoutMs: CALL_TIMEOUT_MS }
   const members = await membership.list(call)

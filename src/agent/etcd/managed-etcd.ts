@@ -155,8 +155,8 @@ export class ManagedEtcd {
       this.#directory.putAside(clock.wallMs())
       return false
     }
-    // Advertise this server's etcd phase through gossip. A server that is about to bootstrap etcd then sees that
-    // servers with data exist, and waits for those servers.
+    // Advertise this server's etcd phase through gossip, so that new servers wait for this server, which has data,
+    // instead of bootstrapping a new cluster.
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')
     const hasMoved = record.peerUrl !== undefined && record.peerUrl !== this.#self.peerUrl

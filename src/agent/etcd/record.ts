@@ -96,7 +96,10 @@ export class EtcdDirectory {
     }
   }
 
-  /** Flushes to disk before the rename, so that a crash cannot leave an empty record. */
+  /**
+   * Writes the member record atomically. The temporary file is flushed before it is renamed, so that a crash cannot
+   * leave an empty record.
+   */
   write(record: EtcdRecord): void {
     writeFileSync(`${this.#file}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600, flush: true })
     renameSync(`${this.#file}.new`, this.#file)

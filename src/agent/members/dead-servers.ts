@@ -2,9 +2,9 @@
  * Autopilot's dead server cleanup: a leader task that removes dead servers from the gossip pools, the catalog and the
  * store once they have been replaced. Otherwise they would remain for the reconnect timeout of three days.
  *
- * A server is dead once it has been failed for the stabilization time. A dead server is removed only if the expected
- * number of servers (`bootstrap_expect` or MinQuorum) have been alive for that time and outnumber the dead servers. A
- * server that is merely restarting therefore stays a member.
+ * A server is considered dead once its gossip status has been `failed` for `ServerStabilizationTime`. Cleanup requires
+ * enough servers that have been alive for the same time: at least `bootstrap_expect`, at least `MinQuorum`, and more
+ * than there are dead servers. A server that is merely restarting therefore stays a member.
  *
  * A server can be missing from the pool and still be a store member, because gossip reaped it or has not seen it since
  * all servers restarted. Such a store member is removed by the same rule, but after a longer delay that gives the
@@ -56,7 +56,10 @@ function hasEnoughLiveServers(
 export class MissingServers {
   readonly #sinceMs = new Map<string, number>()
 
-  /** @returns the members that have been missing for at least `MISSING_SERVER_TIMEOUT_MS` */
+  /**
+   * Records which etcd voters are currently missing from the LAN pool.
+   * @returns the members that have been missing for at least `MISSING_SERVER_TIMEOUT_MS`
+   */
   look(voters: readonly string[], servers: readonly DatacenterServer[], nowMs: number): readonly string[] {
     const there = new Set(servers.map(({ name }) => name))
     const missing = voters.filter((name) => !there.has(name))

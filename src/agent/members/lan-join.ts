@@ -29,11 +29,11 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
 /**
  * Joins the `start_join` addresses once, and retries the `retry_join` addresses until a join succeeds. The backoff
- * grows up to `retry_interval`. Retrying stops after the time that `retry_max` attempts would take at `retry_interval`.
+ * grows up to `retry_interval`. Retrying stops after about `retry_max` × `retry_interval`.
  *
- * A join counts as successful only if this server still sees a live member one `retry_interval` later. The member that
- * responded may leave before it has gossiped any other member, and gossip reconnects only to failed members, not to
- * members that left.
+ * A join counts as successful only if this server still sees a live member one `retry_interval` later. The second check
+ * is needed because the contacted member may leave before this server learns of any other member. Gossip never
+ * reconnects to a member that left, so this server would stay isolated.
  *
  * A server that becomes isolated later does not retry. By then the join addresses may belong to servers that use a
  * different store, and when servers with different stores meet, one of them shuts down.
@@ -42,8 +42,8 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
   const stop = new AbortController()
   const { retryJoinIntervalMs: intervalMs, retryJoinMaxAttempts } = config
   /**
-   * The join addresses may include this server's address, so a join can succeed while this server is still the only
-   * member.
+   * Whether no other member is alive. A successful join does not rule this out, because the join addresses may include
+   * this server itself.
    */
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {

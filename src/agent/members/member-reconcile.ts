@@ -5,9 +5,9 @@
  * A member is reconciled when gossip reports a change. A full resync runs once a minute, on becoming leader, and after
  * a restore. Only differences are written. The node of a member that left or was reaped is deregistered.
  *
- * A node that has not been a member since this process started is not assumed to be gone, because the pool may not have
- * re-formed yet. Such a node is marked unreachable after a grace period. Like a failed member, it is deregistered after
- * the reconnect timeout, even if the servers restart in between.
+ * A catalog node that this process has never seen in gossip is not deregistered immediately, because the pool may not
+ * have re-formed yet. Such a node is marked unreachable after a grace period. Like a failed member, it is deregistered
+ * after the reconnect timeout, even if the servers restart in between.
  */
 import { type Clock, foldCase, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DeregisterRequest, type Node } from '#codec'
@@ -33,8 +33,8 @@ const BATCH_SIZE = 100
 /** How long a catalog node may be missing from the pool before it is marked as failed. */
 const MISSING_GRACE_MS = 30_000
 /**
- * The current leader removes a missing node only after this leader has itself observed the node's absence for this
- * long. The delay applies even if an earlier leader marked the node unreachable long ago.
+ * Minimum time for which the current leader must see a node missing from gossip before deregistering it. This applies
+ * even if an earlier leader marked the node unreachable long ago.
  */
 const REMOVAL_GRACE_MS = 10 * 60_000
 
@@ -223,8 +223,8 @@ export class MemberReconciler {
     const member = this.#dependencies.lan.member(name)
     const isOurs = foldCase(name) === foldCase(this.#own.name)
     if (!this.#leading && !isOurs) return
-    // A member with status `leaving` either leaves soon or got that status by mistake. Do not change the member's node
-    // and services until the status changes.
+    // The `leaving` status is temporary, and may have been set by mistake. Wait for the member's next status before
+    // changing its node and services.
     if (member?.status === 'leaving') return
     if (member && isPresent(member)) return this.#register(member)
     // Never deregister this server's node, because this server restores its services from the catalog at the next

@@ -38,7 +38,10 @@ export function aliasState(id: string, target: AliasTarget, view: AliasView): Pr
   return evaluate(target, view, new Set([id]), 0)
 }
 
-/** @param seen - the aliases already evaluated; evaluating an alias a second time cannot change the worst status */
+/**
+ * Returns the worst status among the target's checks, resolving nested aliases.
+ * @param seen - the aliases already evaluated; evaluating an alias a second time cannot change the worst status
+ */
 function evaluate(target: AliasTarget, view: AliasView, seen: Set<string>, depth: number): ProbeResult {
   const checks = view.checks(target)
   if (checks === undefined) {

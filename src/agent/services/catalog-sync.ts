@@ -3,8 +3,8 @@
  * sync runs after a restore and once a minute.
  *
  * Concurrent changes are batched into one pass, with one registration per service and its checks. Only differences are
- * written. Catalog entries for this node that the agent does not know are removed, except those that the server itself
- * maintains. A failed write is retried with backoff and does not block other services.
+ * written. Services and checks of this node that exist only in the catalog are removed, except the "consul" service and
+ * the `serfHealth` check. A failed write is retried with backoff and does not block other services.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'

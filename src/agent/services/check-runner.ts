@@ -33,8 +33,8 @@ const FIRST_PROBE_MS = 100
 /** A warning is logged if a check waits for a probe slot for this long, or for the check's whole interval. */
 const LONG_WAIT_MS = 60_000
 /**
- * Until a check first succeeds, the delay between its probes is the time since the check started, multiplied by this
- * fraction.
+ * Backoff for a check that has not succeeded yet, as a fraction of the check's age. For example, a check that started 8
+ * s ago is probed again in 2 s.
  */
 const EARLY_RETRY_FRACTION = 1 / 4
 
@@ -50,7 +50,7 @@ export interface RunnerDependencies extends ProbeEnvironment {
   readonly random: Random
   readonly log: Logger
   readonly onResult: (checkId: string, result: ProbeResult) => void
-  /** `check_output_max_size`. */
+  /** Maximum size of a check's stored output (`check_output_max_size`). */
   readonly maxOutputBytes?: number | undefined
 }
 

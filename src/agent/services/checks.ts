@@ -263,7 +263,7 @@ export class LocalChecks {
     if (aliases?.size === 0) this.#aliases.delete(target)
   }
 
-  /** @returns whether anything changed */
+  /** Sets a check's status and output. @returns whether either value changed */
   #set(entry: CheckEntry, result: ProbeResult): boolean {
     const { record } = entry
     const { status } = result

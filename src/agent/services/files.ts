@@ -2,8 +2,8 @@
  * Persists registrations across restarts, as one JSON file per service, check and TTL state.
  *
  * Files have mode 0600 and are written to a temporary name and then renamed, so a crash leaves either the old or the
- * new version. The same holds after a power loss, except for TTL states. An unreadable file is renamed and logged, and
- * does not prevent startup.
+ * new version. Files are also fsynced to survive a power loss, except for the TTL state files. An unreadable file is
+ * renamed and logged, and does not prevent startup.
  */
 
 import { createHash } from 'node:crypto'
@@ -29,7 +29,7 @@ export class LocalFiles {
    */
   readonly #present = new Set<string>()
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Creates the registration directories and deletes leftover temporary files. @throws LOCAL_FILE_UNWRITABLE */
   constructor(dataDir: string, log: Logger) {
     this.#root = dataDir
     this.#log = log
@@ -49,7 +49,7 @@ export class LocalFiles {
     return this.#present.has(this.#path(kind, id))
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Writes a record's file atomically. @throws LOCAL_FILE_UNWRITABLE */
   save(kind: RecordKind, id: string, value: unknown): void {
     const path = this.#path(kind, id)
     attempt(path, () => {
@@ -61,7 +61,7 @@ export class LocalFiles {
     this.#present.add(path)
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Deletes a record's file, if it exists. @throws LOCAL_FILE_UNWRITABLE */
   remove(kind: RecordKind, id: string): void {
     const path = this.#path(kind, id)
     if (!this.#present.has(path)) return

@@ -44,7 +44,7 @@ export class RegisteredServices {
   /** The IDs of the services changed by the operation in progress. Undefined between operations. */
   #touched: Set<string> | undefined
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Opens the registration files. Call `start()` to load them. @throws LOCAL_FILE_UNWRITABLE */
   constructor(options: RegisteredServicesOptions, dependencies: RegisteredServicesDependencies) {
     this.#options = options
     this.#dependencies = dependencies
@@ -129,7 +129,10 @@ export class RegisteredServices {
     return () => this.#listeners.delete(callback)
   }
 
-  /** @throws the errors of `LocalRegistry.register()` and of the authorization callback, without changing anything */
+  /**
+   * Registers a service.
+   * @throws the errors of `LocalRegistry.register()` and of the authorization callback, without changing anything
+   */
   registerService(
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
@@ -137,24 +140,25 @@ export class RegisteredServices {
     return this.#change(() => this.#registry.register(definition, options))
   }
 
-  /** @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
+  /** Removes a service with its checks and sidecar. @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
   deregisterService(id: string): Promise<void> {
     return this.#change(() => this.#registry.deregister(id))
   }
 
   /**
-   * @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without changing anything
+   * Registers a check. @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without
+   * changing anything
    */
   registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, authorize)))
   }
 
-  /** @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */
+  /** Removes a check from this agent and the catalog. @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */
   deregisterCheck(id: string): Promise<void> {
     return this.#change(() => this.#registry.deregisterCheck(id))
   }
 
-  /** @throws UNKNOWN_CHECK_ID, CHECK_NOT_TTL */
+  /** Sets a TTL check's status and restarts its timer. @throws UNKNOWN_CHECK_ID, CHECK_NOT_TTL */
   updateTtl(id: string, status: CheckStatus, output: string): Promise<void> {
     return this.#change(() => {
       const { checks } = this.#registry
@@ -175,12 +179,12 @@ export class RegisteredServices {
     })
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Enables or disables maintenance mode for this node. @throws LOCAL_FILE_UNWRITABLE */
   nodeMaintenance(enable: boolean, reason: string): Promise<void> {
     return this.#change(() => this.#registry.maintain('', enable, reason))
   }
 
-  /** @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
+  /** Enables or disables maintenance mode for a service. @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
   serviceMaintenance(id: string, enable: boolean, reason: string): Promise<void> {
     return this.#change(() => {
       if (id === '') throw servicesError('UNKNOWN_SERVICE_ID', { id })
@@ -198,7 +202,7 @@ export class RegisteredServices {
   }
 
   /**
-   * Prepares replacing the configuration's previous services and checks with new ones.
+   * Validates the services and checks of a reloaded configuration, which will replace the previously configured ones.
    *
    * @returns a function that applies the change and resolves after the catalog sync
    * @throws the validation error of an invalid definition

@@ -72,7 +72,7 @@ export class LocalRegistry {
   /** Standalone checks from the configuration, including those whose service is not registered yet. */
   #standaloneChecks: readonly CheckSpec[] = []
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Opens the registration files. Call `load()` to restore their contents. @throws LOCAL_FILE_UNWRITABLE */
   constructor(options: RegistryOptions, dependencies: RegistryDependencies) {
     this.#nodeName = options.nodeName
     this.#scripts = options.scriptChecks ?? 'none'
@@ -145,7 +145,10 @@ export class LocalRegistry {
     }
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE or the errors of `LocalServices.plan()`, without changing anything */
+  /**
+   * Registers and persists a service, with its checks and sidecar.
+   * @throws LOCAL_FILE_UNWRITABLE or the errors of `LocalServices.plan()`, without changing anything
+   */
   register(
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
@@ -190,7 +193,10 @@ export class LocalRegistry {
     this.#removeService(id)
   }
 
-  /** @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()` */
+  /**
+   * Registers and persists a check, and returns its service's ID.
+   * @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()`
+   */
   registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): string {
     const spec = planCheck(definition, this.#rules('http'))
     this.#requireService(spec.serviceId)
@@ -202,13 +208,17 @@ export class LocalRegistry {
     return spec.serviceId
   }
 
-  /** @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */
+  /** Removes a check, which must exist. @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */
   deregisterCheck(id: string): void {
     if (!this.checks.get(id)) throw servicesError('UNKNOWN_CHECK_ID', { id })
     this.removeCheck(id)
   }
 
-  /** @param serviceId - "" for the node @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
+  /**
+   * Enables or disables maintenance mode.
+   * @param serviceId - "" for the node
+   * @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE
+   */
   maintain(serviceId: string, enable: boolean, reason: string): void {
     const service = this.service(serviceId)
     if (serviceId !== '' && !service) throw servicesError('UNKNOWN_SERVICE_ID', { id: serviceId })
@@ -221,14 +231,14 @@ export class LocalRegistry {
     this.checks.putRecord(maintenanceCheck(this.#nodeName, service, reason))
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Saves a TTL check's state, so that it survives a restart. @throws LOCAL_FILE_UNWRITABLE */
   persistState(state: StoredState): void {
     this.#files.save('check-state', state.id, stateToJson(state))
   }
 
   /**
-   * Prepares replacing the configuration's previous services and checks with new ones. API registrations stay, unless
-   * the configuration defines the same ID.
+   * Validates the services and checks of a new configuration, which will replace the previously configured ones. API
+   * registrations stay, unless the configuration defines the same ID.
    *
    * @param onFault - called for each invalid definition, which is then skipped; by default it throws
    * @returns a function that applies the change
@@ -270,7 +280,7 @@ export class LocalRegistry {
     return { scripts: this.#scripts === 'all' || this.#scripts === origin }
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE */
+  /** Removes a check and its files. An unknown ID is ignored. @throws LOCAL_FILE_UNWRITABLE */
   removeCheck(id: string): void {
     this.#files.remove('checks', id)
     this.#files.remove('check-state', id)
@@ -309,8 +319,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Prepares a service that was registered over HTTP for being replaced by a definition from the configuration. Removes
-   * the service's persisted file and the checks that were registered together with the service.
+   * Cleans up before a definition from the configuration replaces a service that was registered over HTTP. Deletes the
+   * service's persisted file, and the checks that were part of the HTTP registration.
    */
   #takeOver(id: string, wantedChecks: ReadonlySet<string>): void {
     this.#files.remove('services', id)

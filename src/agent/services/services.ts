@@ -70,8 +70,8 @@ export class LocalServices {
     const definition = withDefaultPort(given)
     const id = definition.ID || definition.Name
     const sidecar = this.#sidecarFor(definition, reserved)
-    // An HTTP registration without a sidecar preserves the existing sidecar. A definition in the configuration without
-    // a sidecar removes the existing sidecar.
+    // If the new definition has no sidecar, an HTTP registration keeps the service's existing sidecar, whereas a
+    // definition from a configuration file removes it.
     const before = origin === 'http' && !sidecar && this.sidecarOf(id) ? this.#entries.get(id) : undefined
     const whole = before ? withSidecarOf(definition, before.definition) : withSidecarPort(definition, sidecar?.Port)
     const plan = (of: AgentServiceDefinition, parent: string | undefined): ServicePlan => ({

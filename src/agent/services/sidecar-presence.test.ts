@@ -1,5 +1,5 @@
 /**
- * Tests the check that reports a sidecar that stopped polling, and that is absent while the sidecar polls.
+ * Tests the `Sidecar Rules` check, which exists only while a sidecar is not polling for its proxy config.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -3,9 +3,10 @@
  * Servers with different stores would have two CAs, two leaders, and keys known to only one side. The server with the
  * newer store therefore shuts down and reports why.
  *
- * Gossip only determines which servers to query. The decision is based on an RPC, which authenticates the other server
- * by its certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A server
- * that does not respond, or reports a different store, is queried again, because both servers may still be starting.
+ * Gossip is used only to find the servers to query. The decision is based on an RPC, which authenticates the other
+ * server by its certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A
+ * server that does not respond, or reports a different store, is queried again, because both servers may still be
+ * starting.
  */
 import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DataSet, decode, EmptyReadRequest, encode } from '#codec'

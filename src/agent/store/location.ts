@@ -87,7 +87,7 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
     log.warn('ignoring a leftover embedded store in the data directory: the data is in etcd', { unused: embedded })
     return { store: configured }
   }
-  // With join addresses but no `bootstrap_expect`, a single server stays on its embedded store.
+  // Adding join addresses without `bootstrap_expect` does not trigger a migration to etcd. Keep using the SQLite store.
   if (configured.bootstrapServers === 0 && !configured.chosen) {
     return { store: { kind: 'sqlite', chosen: false, member: configured } }
   }
