@@ -38,7 +38,10 @@ function bytesOf({ changes }: ChangeBatch): number {
 
 export class ChangeLog {
   readonly #subscribers = new Set<Subscriber>()
-  /** A linked list, because most writes append one batch and evict another from the front. */
+  /**
+   * The head of the list of retained batches. A linked list is used because most writes append one batch and evict
+   * another from the front.
+   */
   #oldest: RetainedBatch | undefined
   #newest: RetainedBatch | undefined
   readonly #maxBatches: number

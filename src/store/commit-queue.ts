@@ -30,7 +30,7 @@ export class CommitQueue {
     return this.#queue.length
   }
 
-  /** @throws STORE_BUSY */
+  /** Enqueues a transaction, unless the queue is full. @throws STORE_BUSY */
   add(queued: QueuedTransaction): void {
     if (this.#queue.length >= MAX_QUEUED_TRANSACTIONS) {
       const limit = MAX_QUEUED_TRANSACTIONS

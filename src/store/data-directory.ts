@@ -4,9 +4,9 @@
  * The lock itself is SQLite's (sqlite-database.ts), and the OS releases it however the process dies. The PID file only
  * lets the next process report who holds the lock.
  *
- * This module also prevents one process from opening a directory twice. A second open would read the database header
- * and then close its descriptor. That would drop the lock, because POSIX releases all of a process's locks on a file as
- * soon as any descriptor for that file is closed.
+ * This module also prevents one process from opening a directory twice. A second engine would open the database file,
+ * read its header and close it. Closing the file would drop the first engine's lock, because POSIX releases all of a
+ * process's locks on a file as soon as any descriptor for that file is closed.
  */
 import { accessSync, constants, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -27,7 +27,8 @@ export interface Write {
   readonly expect?: number | undefined
   /**
    * The decoded form of `value`, so that the server that writes the record need not decode it again. `record` is not
-   * persisted. The engine attaches it to the resulting Change if it is still in memory when the Change is emitted.
+   * persisted. If the engine still has `record` in memory when it emits the resulting Change, the Change includes
+   * `record`.
    */
   readonly record?: object | undefined
 }

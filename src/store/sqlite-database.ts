@@ -151,7 +151,7 @@ export class SqliteDatabase {
     }
   }
 
-  /** @returns the outcome of one transaction; see PackedOutcomes */
+  /** Checks the conditions and applies the writes. @returns the outcome of one transaction; see PackedOutcomes */
   #run(entries: readonly UnpackedWrite[]): number[] {
     const found = entries.map(({ key }) => this.#findRecord(key))
     const failed = entries.map(({ expect }, position) =>
@@ -169,7 +169,7 @@ export class SqliteDatabase {
     return row && { row: numberOf(row[0]), createRevision: numberOf(row[1]), modRevision: numberOf(row[2]) }
   }
 
-  /** @returns the create revision, DELETED, or 0 if nothing changed */
+  /** Applies one put or delete. @returns the create revision, DELETED, or 0 if nothing changed */
   #write({ key, value, length }: UnpackedWrite, found: ExistingRow | undefined, revision: number): number {
     if (length === NOT_WRITTEN) return 0
     if (length === DELETED) {

@@ -177,7 +177,7 @@ class SqliteEngine implements Engine {
     this.#pumping = undefined
   }
 
-  /** @returns the duration of the disk commit, in milliseconds */
+  /** Commits a batch and resolves its transactions. @returns the duration of the disk commit, in milliseconds */
   async #commitBatch(batch: readonly QueuedTransaction[], bytes: number): Promise<number> {
     const transactions = batch.map((queued) => queued.transaction)
     const replacements = this.#replacements
@@ -242,7 +242,10 @@ class SqliteEngine implements Engine {
     await this.#channel.call('raised', { kind: 'raise-version' })
   }
 
-  /** A full disk is recoverable. After any other failure the on-disk state is unknown until a restart. */
+  /**
+   * Handles a failed write. A full disk is recoverable. Any other storage failure leaves the on-disk state unknown, so
+   * the engine rejects all writes until a restart.
+   */
   #noteFailure(error: unknown): void {
     if (storeError.is(error, 'STORE_REPLACED')) return
     this.#metrics?.count('hanse.store.failed')

@@ -1,8 +1,9 @@
 /**
  * Validates or creates the store's database file before SQLite opens it.
  *
- * A foreign, corrupt or newer file is rejected based on its first 100 bytes, so nothing on disk changes. A new store is
- * created under a temporary name and then linked into place, so that creation is atomic across a crash.
+ * A file that is corrupt, has a newer format or belongs to another application is rejected based on its first 100
+ * bytes, so nothing on disk changes. A new store is created under a temporary name and then linked into place, so that
+ * creation is atomic across a crash.
  *
  * Source: the SQLite file format, §1.3 "The Database Header".
  */

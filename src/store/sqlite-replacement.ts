@@ -9,7 +9,7 @@ import type { SqliteChannel } from './sqlite-channel.ts'
 import { packTransactions } from './sqlite-wire.ts'
 import { checkReplacement, newKeyOrderCursor } from './transaction.ts'
 
-/** @returns the revision of all new records; see Engine.replaceAll() for errors */
+/** Replaces the database's contents. @returns the revision of all new records; see Engine.replaceAll() for errors */
 export async function replaceAll(
   call: SqliteChannel['call'],
   records: AsyncIterable<readonly KeyValueRecord[]>,

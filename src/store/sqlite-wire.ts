@@ -2,7 +2,7 @@
  * The messages between the SQLite engine and its worker thread. Keys and values share one buffer that is transferred,
  * not copied. Long lists of numbers use typed arrays, which are copied in one step.
  *
- * Both ends are the same process, so messages are trusted. Only the database file's content is not.
+ * Both threads run in the same process, so messages are not validated. Only the database file's content is untrusted.
  */
 import type { StoredRecord, Transaction } from './engine.ts'
 import type { PathErrorCode } from './errors.ts'

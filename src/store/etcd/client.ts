@@ -276,7 +276,10 @@ export class EtcdClient {
     return storeError('STORE_UNREACHABLE', { path: this.endpointList, reason }, error)
   }
 
-  /** @param triedBefore - whether an earlier attempt was sent and may have been applied */
+  /**
+   * Converts a gRPC error from etcd to a store error.
+   * @param triedBefore - whether an earlier attempt was sent and may have been applied
+   */
   #rejected(error: ServiceError, triedBefore: boolean): Error {
     const facts = { path: this.endpointList, reason: error.details || error.message }
     if (error.code === status.RESOURCE_EXHAUSTED && /space/.test(facts.reason)) {
@@ -293,7 +296,7 @@ export class EtcdClient {
 
 function isRetryable({ code, details }: ServiceError): boolean {
   if (RETRYABLE_CODES.has(code)) return true
-  // Backpressure from a member that lags behind in applying its log.
+  // Retry on "too many requests", which an etcd member returns while it is behind in applying its Raft log.
   if (code === status.RESOURCE_EXHAUSTED) return /too many requests/.test(details)
   // An etcd learner rejects almost all requests with FAILED_PRECONDITION. Up to etcd 3.5, a learner reports UNAVAILABLE
   // instead.
@@ -351,7 +354,7 @@ function requireLeader(): Metadata {
 
 /**
  * Runs `begin` with stack trace capture disabled. The gRPC library captures a stack trace for each call, which is a
- * tenth of the call's cost, and gRPC errors are clear without one.
+ * tenth of the call's cost, and gRPC errors are clear without a stack trace.
  */
 function withoutStack<T>(begin: () => T): T {
   const frames = Error.stackTraceLimit

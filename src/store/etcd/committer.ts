@@ -110,7 +110,7 @@ export class EtcdCommitter {
     return this.#token
   }
 
-  /** Returns the fencing token value for a generation that is about to be published. */
+  /** Returns this server's first fencing token value for a restored generation that is about to become current. */
   newToken(): Buffer {
     return this.#nextToken().value
   }
@@ -133,7 +133,7 @@ export class EtcdCommitter {
     this.#queue.fail(error)
   }
 
-  /** @throws STORE_BUSY if the queue is full */
+  /** Queues a transaction for the next batch. @throws STORE_BUSY if the queue is full */
   add(queued: QueuedTransaction): void {
     this.#queue.add(queued)
     this.#delay.waiting(this.#queue.length)
@@ -158,7 +158,7 @@ export class EtcdCommitter {
     this.#pumping = undefined
   }
 
-  /** @returns the size of the batch */
+  /** Commits the next batch of queued transactions. @returns the size of the batch */
   async #commitNext(): Promise<number> {
     const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(createBatchPredicate()) : []
     if (batch.length === 0) return 0

@@ -201,8 +201,8 @@ class OpenEtcd implements EtcdEngine {
       this.#options.metrics?.count('hanse.store.replaced')
       return { revision }
     } finally {
-      // Delete the generation that is no longer needed: the old generation if the draft was published, and otherwise
-      // the draft. A nearly full etcd has no space for both.
+      // Delete the unused copy of the records: the old generation if the restore succeeded, or the new generation (the
+      // draft) if it failed. A nearly full etcd has no space for both copies.
       await discard(this.#replacement, draft).catch((error: unknown) => {
         this.#options.log.warn('failed to delete the replaced records, will retry later', { error: messageOf(error) })
       })
@@ -228,7 +228,8 @@ class OpenEtcd implements EtcdEngine {
   }
 
   /**
-   * @param revision - a revision at which the generation was current; it may be replaced and deleted during the load
+   * Reads a generation's records page by page. @param revision - a revision at which the generation was current. All
+   * pages are read at this revision, because a restore may replace and delete the generation during the load.
    */
   async #loadPages(
     onRecords: (batch: readonly StoredRecord[]) => void,
@@ -276,7 +277,7 @@ class OpenEtcd implements EtcdEngine {
     }
   }
 
-  /** @throws STORE_HISTORY_GONE if the requested revision has been compacted */
+  /** Reads a key range from etcd. @throws STORE_HISTORY_GONE if the requested revision has been compacted */
   async #read(request: ReturnType<typeof rangeOf>) {
     try {
       return await this.#client.call(range, request, { timeoutMs: READ_TIMEOUT_MS })

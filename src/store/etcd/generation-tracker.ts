@@ -68,12 +68,14 @@ export class GenerationTracker {
     return this.#watchReady
   }
 
-  /** @param store - the store's name when it was opened */
+  /**
+   * Records the store's unique name when the store is opened, so that `verify()` can detect a different store later.
+   */
   setStoreName(store: string): void {
     this.#store = store
   }
 
-  /** @throws STORE_OTHER_ETCD and others, if etcd no longer holds the store that was opened */
+  /** Verifies that etcd still contains the store that this server opened. @throws STORE_OTHER_ETCD and others */
   verify() {
     const { client, keyspace, datacenter } = this.#options
     return verifyStoreIdentity(client, keyspace, datacenter, this.#store)
@@ -201,8 +203,8 @@ export class GenerationTracker {
   }
 
   /**
-   * Publishes a draft as the current generation and starts watching that generation. Must be called under the write
-   * lock.
+   * Makes a draft (the records that a restore has written) the current generation, and starts watching that generation.
+   * Must be called under the write lock.
    */
   async publish(draft: Draft): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>()

@@ -92,7 +92,7 @@ export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Prom
   await client.call(txn, { compare, success: [putOf(keyspace.id, raised)], failure: [] }, limits)
 }
 
-/** The datacenter's current generation. @throws STORE_FOREIGN */
+/** Reads which generation (complete set of records; see keyspace.ts) is current. @throws STORE_FOREIGN */
 export async function currentGeneration(client: EtcdClient, keyspace: Keyspace): Promise<GenerationRef> {
   const { kvs } = await client.call(range, rangeOf(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
   const number = Number(kvs?.[0]?.value?.toString())
@@ -102,7 +102,7 @@ export async function currentGeneration(client: EtcdClient, keyspace: Keyspace):
   return { number, floor: kvs?.[0]?.modRevision ?? 0 }
 }
 
-/** @returns the store's name */
+/** Validates the value of the store's ID key. @returns the store's name */
 function check(stored: string, place: string, datacenter: string): string {
   let id: unknown
   try {

@@ -78,8 +78,8 @@ export class Generation {
   readonly #records: string
 
   /**
-   * The real etcd mod revisions of records that a restore wrote before the generation became current (`floor`) and that
-   * have not changed since.
+   * The real etcd mod revisions of restored records, by key. A restore writes these records before revision `floor`,
+   * but they are reported with revision `floor`. An entry is removed when its record changes.
    */
   readonly #early = new Map<string, number>()
 

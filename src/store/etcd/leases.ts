@@ -6,8 +6,9 @@
  * acknowledged write, so the lease always expires first for the holder. Two servers therefore never hold a lease at
  * once, whatever the network does, and no clocks are compared.
  *
- * etcd's native leases are not used: a frozen etcd leader that resumes expires leases that its successor has renewed
- * (seen with 3.5.1), so another server could take over before the holder knew.
+ * etcd's native leases are not used because of a failure seen with etcd 3.5.1. When a paused etcd leader resumes, it
+ * expires leases even though the new etcd leader has renewed them. Another Hanse server could then take over while the
+ * holder still considered its lease valid.
  */
 import { type Clock, messageOf, type Random, sleep, type Timer } from '#base'
 import type { EtcdKeyValue } from '#codec'
@@ -123,7 +124,7 @@ export class EtcdLeases {
   }
 
   #note(key: string, claim: StoredClaim): void {
-    // The watch may report a change after a read has already found a later one.
+    // Ignore stale claims: a watch event can arrive after a direct read has already returned a newer revision.
     if ((this.#seen.get(key)?.claim.modRevision ?? 0) >= claim.modRevision) return
     this.#seen.set(key, { claim, sinceMs: this.#options.clock.nowMs() })
   }

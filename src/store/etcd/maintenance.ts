@@ -3,8 +3,8 @@
  *
  * A member's database file does not shrink after a compaction, and its size counts against the quota. At the quota,
  * etcd rejects every write, including deletes, until the alarm is disarmed. Members are therefore defragmented well
- * before that, one at a time, because a member serves no requests meanwhile. The leader goes last and transfers
- * leadership first.
+ * before they reach the quota. This is done one member at a time, because a member serves no requests during
+ * defragmentation. The leader goes last and transfers leadership first.
  *
  * One Hanse server maintains all members. That server is selected without a store lease, because a full etcd cannot
  * grant leases.
@@ -95,7 +95,7 @@ export class EtcdMaintenance {
     this.#stopping.abort()
   }
 
-  /** @returns whether etcd is full */
+  /** Checks for NOSPACE alarms, and reclaims space if this server is responsible. @returns whether etcd was full */
   async #check(): Promise<boolean> {
     if (this.#checking) return false
     this.#checking = true

@@ -143,7 +143,7 @@ export class EtcdMemberProcess {
     if (this.#restarts.failures > 0) log.info('restarted the managed etcd', { pid: child.pid })
   }
 
-  /** A failed start, for example on a full disk, counts as another exit. */
+  /** Restarts etcd. A failed launch, for example on a full disk, is treated like an exit and retried with backoff. */
   #relaunch(): void {
     try {
       this.#launch()

@@ -67,7 +67,7 @@ export const writeOf = (key: string, value: Uint8Array | null): EtcdOperation =>
   value === null ? deleteOf(key) : putOf(key, value)
 /** A range request for one key, or for several if the options have a `rangeEnd`. */
 export const rangeOf = (key: string, options: Partial<typeof NO_RANGE> = {}) => ({ ...NO_RANGE, ...options, key })
-/** The same read as `rangeOf()`, as a transaction operation. */
+/** Builds a transaction operation that reads one key, or a key range if the options have a `rangeEnd`. */
 export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): EtcdOperation => ({
   range: rangeOf(key, options),
   put: null,

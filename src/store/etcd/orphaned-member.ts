@@ -61,7 +61,7 @@ export async function stopOrphanedMember(
   }
 }
 
-/** Returns an empty list if the file is missing or malformed. */
+/** Reads the etcd and server PIDs from the PID file. Returns an empty list if the file is missing or malformed. */
 function pidsIn(file: string): readonly number[] {
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   return /^\d{1,10} \d{1,10}\n$/.test(text) ? text.trim().split(' ').map(Number) : []

@@ -35,7 +35,7 @@ export interface ReplacementOptions {
   readonly clock: Clock
 }
 
-/** A generation that has been written but not yet published. */
+/** The records that a restore has written to etcd, as a new generation that is not current yet. */
 export interface Draft {
   readonly number: number
   /** The mod revision of the draft's marker key. */
@@ -125,7 +125,7 @@ async function keepDraftAlive(client: EtcdClient, clock: Clock, lease: bigint, d
   }
 }
 
-/** @returns whether a member responded */
+/** Sends one keepalive for an etcd lease. @returns whether a member responded */
 async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<boolean> {
   const { stream, avoid } = client.stream(leaseKeepAlive)
   const { promise, resolve } = Promise.withResolvers<boolean>()
@@ -189,7 +189,10 @@ export async function publish(
   })
 }
 
-/** Deletes the draft unless it was published. A discarded draft can no longer be published. */
+/**
+ * Cleans up after a restore: revokes the draft's lease and deletes unused generations. If the draft was not published,
+ * it is deleted too and can no longer be published.
+ */
 export async function discard(options: ReplacementOptions, draft: Draft): Promise<void> {
   await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
   await sweep(options)

@@ -24,7 +24,7 @@ export function withTimerSlack<T>(start: () => T): T {
   }
 }
 
-/** @returns the previous slack, or undefined if it cannot be changed */
+/** Sets this process's timer slack. @returns the previous slack, or undefined if it cannot be changed */
 function swapSlack(slackNs: string): string | undefined {
   try {
     const before = readFileSync(TIMER_SLACK_PATH, 'latin1')

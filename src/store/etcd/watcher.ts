@@ -193,7 +193,7 @@ export class Watcher {
       const revision = events[at]?.kv?.modRevision ?? 0
       let end = at
       while (end < events.length && events[end]?.kv?.modRevision === revision) end++
-      // A reopened stream may repeat known revisions.
+      // Skip revisions that were already delivered, which a reopened stream may repeat.
       if (revision > this.#progress) this.#deliver(revision, events.slice(at, end))
       at = end
     }
@@ -231,8 +231,8 @@ export class Watcher {
   }
 
   /**
-   * Resolves once the watch has delivered every write that preceded a replacement of the generation, and the watch has
-   * ended. Call this method when the generation is known to have been replaced.
+   * Call this method after learning that a restore has replaced the watched generation. Resolves once the watch has
+   * delivered the writes from before the restore and has stopped. The watch is stopped anyway after a timeout.
    */
   async replaced(revision: number): Promise<void> {
     const ended = this.reached(Number.POSITIVE_INFINITY).catch(() => {})
