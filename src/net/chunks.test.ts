@@ -1,5 +1,5 @@
 /**
- * The memory that collected bytes take.
+ * Tests how much memory `CollectedBytes` allocates and retains.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -19,8 +19,9 @@ export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
 
 const EMPTY = Buffer.alloc(0)
 /**
- * How many times the bytes that have arrived may be allocated for an expected length. The peer claims that length, and
- * V8 runs a full collection for about every 64 MB of buffers, even if they are never written.
+ * Limits preallocation to this multiple of the bytes received so far. The expected length comes from the peer and
+ * cannot be trusted. Large allocations are costly even if they are never written to, because V8 runs a full garbage
+ * collection for about every 64 MB of buffers allocated.
  */
 const MAX_ADVANCE = 16
 
@@ -29,19 +30,22 @@ export class CollectedBytes {
   #buffer: Buffer = EMPTY
   #length = 0
   #isClosed = false
-  /** False while the buffer is a chunk, whose memory belongs to someone else. */
+  /**
+   * Whether this object allocated `#buffer`. False while `#buffer` is the uncopied chunk that the caller passed to
+   * `add()`.
+   */
   #isOwn = false
 
   get length(): number {
     return this.#length
   }
 
-  /** Whether bytes() is a copy, whose memory nobody else uses. */
+  /** Whether `bytes()` returns a private copy, rather than memory shared with a chunk that was passed to `add()`. */
   get isCopy(): boolean {
     return this.#isOwn
   }
 
-  /** @param expected - the length that the bytes will reach, if known; the buffer then grows less often */
+  /** Appends a chunk. @param expected - the final total length, if known; the buffer then grows less often */
   add(chunk: Buffer, expected = 0): void {
     if (this.#isClosed) return
     const length = this.#length + chunk.length
@@ -64,7 +68,10 @@ export class CollectedBytes {
     this.#length = 0
   }
 
-  /** Removes the first bytes. A short rest is copied, because it would keep the whole buffer in memory. */
+  /**
+   * Removes the first `count` bytes. A small remainder is copied to a new buffer, so that the large buffer can be
+   * freed.
+   */
   drop(count: number): void {
     const rest = this.#buffer.subarray(count, this.#length)
     this.#length = rest.length
@@ -76,7 +83,7 @@ export class CollectedBytes {
     }
   }
 
-  /** Frees the bytes, and ignores all that are added later. */
+  /** Frees the buffer. Later calls to `add()` do nothing. */
   close(): void {
     this.#isClosed = true
     this.clear()

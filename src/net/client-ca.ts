@@ -9,22 +9,25 @@
  */
 import { certificatesFromPem } from '#codec'
 
-/** The subject names of the mesh's roots and of the servers' CAs, which distinguish their certificates. */
+/**
+ * Subject names of the mesh root CAs and of the server TLS CAs, used to determine which CA issued a client certificate.
+ */
 export interface MeshRoots {
   readonly mesh: ReadonlySet<string>
   readonly servers: ReadonlySet<string>
 }
 
 /**
- * The generation in an intermediate's name. The pattern is not anchored, because TLS matches names without regard to
- * case and white space, so the holder of an intermediate can spell its name in many ways.
+ * Matches the `.<generation>` part of a mesh intermediate CA's subject. The pattern is deliberately not anchored. TLS
+ * ignores case and extra whitespace in names, so an intermediate CA could evade an exact match by varying the issuer
+ * name in the certificates that it signs.
  */
 const GENERATION = /\.\d{10}/
 
 const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFromPem(pem, 'CA'))
 
 /**
- * Extracts the subject names of the mesh roots.
+ * Extracts the subject names of the mesh root CAs and of the server TLS CAs.
  *
  * @param serversCaPem - the servers' CA; a root that appears in both PEM texts counts as the servers' CA
  */

@@ -61,7 +61,8 @@ const UNKNOWN_CA_CODES = new Set([
   'CERT_UNTRUSTED',
 ])
 /**
- * Maps each TLS alert that is unrelated to our certificate to the TLS setting that differs between client and server.
+ * TLS alerts that indicate mismatched client and server settings, rather than a rejected certificate. Each alert maps
+ * to the setting to check.
  */
 const MISMATCHED_SETTING_BY_ALERT = new Map([
   ['protocol version', 'TLS version ("tls_min_version")'],
@@ -120,7 +121,7 @@ export async function dialSocket(path: string, options: Omit<DialOptions, 'host'
  */
 export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   const where = { address: formatHostPort(options.host, options.port), servername: options.servername }
-  // With an empty CA, Node would trust all public CAs.
+  // Reject an empty CA, because Node would fall back to trusting all public CAs.
   if (options.identity.caPem.trim() === '') throw netError('DIAL_IDENTITY', { reason: 'no CA is configured' })
   const started = (options.clock ?? systemClock).nowMs()
   const tcp = openTcp(options)
@@ -137,7 +138,8 @@ export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
 }
 
 /**
- * Dials over TLS without a client certificate, to a server whose CA is known only by a pin.
+ * Dials over TLS without a client certificate. The server is authenticated by a pinned CA fingerprint instead of a CA
+ * certificate.
  *
  * @param options.verify - throws unless the server's certificates match the pin; nothing is sent before it returns
  * @throws the errors of dialTls() and of `verify`

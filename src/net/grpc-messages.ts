@@ -12,7 +12,7 @@ export const PREFIX_BYTES = 5
  * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
  * message, because the wait can take hours.
  *
- * @param received - holds the incomplete message. The caller closes it when the call ends
+ * @param received - the buffer for a partly received message; the caller must close this buffer when the gRPC call ends
  * @throws GrpcError for a message that is too large, compressed or truncated
  */
 export async function* messagesOf(
@@ -32,14 +32,18 @@ export async function* messagesOf(
   if (received.length > 0) throw truncated()
 }
 
-/** Handles one message of a streamed request, and returns whether it wants more. It must not keep the message. */
+/**
+ * Handles one message of a streamed request. Returns false to stop reading the stream. The handler must not retain
+ * `message`, whose memory may be freed as soon as the handler returns.
+ */
 export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
 
 /**
- * Like messagesOf(), but calls a handler. A stream's iterator keeps the last chunk until the next one arrives. With
- * thousands of streams that each send every few seconds, all of their bytes would reach V8's old generation.
+ * Calls `handle` for each message of a streamed request. This uses less memory than `messagesOf()`, whose stream
+ * iterator retains each chunk until the next one arrives. If thousands of streams each send every few seconds, all of
+ * those chunks would live long enough to be promoted to V8's old generation.
  *
- * @returns a promise that resolves when the request ends or the handler wants no more
+ * @returns a promise that resolves when the request ends or the handler returns false
  */
 export function forEachMessage(
   stream: ServerHttp2Stream,
@@ -68,7 +72,8 @@ export function forEachMessage(
       while (state === 'reading' && hasMessage(received, maxBytes, onLength)) {
         const message = takeMessage(received)
         const wantsMore = handle(message)
-        // A message that arrived slowly is in V8's old generation, where it would stay for minutes.
+        // Free the buffer now by detaching it. If the message arrived slowly, its buffer has been promoted to V8's old
+        // generation and would not be garbage-collected for minutes.
         if (wantsMore === true && received.isCopy && received.length === 0) (message.buffer as ArrayBuffer).transfer(0)
         if (wantsMore === false) stop()
         else if (wantsMore !== true) {
@@ -84,7 +89,8 @@ export function forEachMessage(
     }
   }
   const onData = (chunk: Buffer) => {
-    // While reading, hasMessage() has already accepted the length of an incomplete message.
+    // Preallocate from the length prefix only in the 'reading' state, where hasMessage() has already checked that
+    // length against the size limit.
     const isKnown = state === 'reading' && received.length >= PREFIX_BYTES
     received.add(chunk, isKnown ? PREFIX_BYTES + lengthOf(received) : 0)
     deliver()
@@ -122,7 +128,7 @@ function takeMessage(received: CollectedBytes): Buffer {
   return onlyMessage(bytes.subarray(0, end))
 }
 
-/** Removes the prefix of a request's single message. @throws GrpcError */
+/** Strips the gRPC length prefix. @throws GrpcError unless `bytes` is exactly one uncompressed message */
 export function onlyMessage(bytes: Buffer): Buffer {
   if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
     throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)

@@ -23,7 +23,7 @@ import { listenOnSocket, type SocketFile } from './unix-socket.ts'
 const FIRST_CALL_TIMEOUT_MS = 15_000
 /** Maximum concurrent calls across all clients. */
 const MAX_CALLS = 5_000
-/** Maximum concurrent background calls: two for each other call. */
+/** Maximum concurrent background calls. For each xDS stream, an Envoy may also stream metrics and access logs. */
 const MAX_BACKGROUND_CALLS = 2 * MAX_CALLS
 /** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
@@ -43,7 +43,10 @@ export interface GrpcServices {
   readonly serve: (call: GrpcCall) => Promise<ReturnType<GrpcHandler>>
   /** The methods that stream their requests. */
   readonly streamed: ReadonlySet<string>
-  /** The methods whose calls and connections have separate limits, so that they never displace others. */
+  /**
+   * Background methods, such as Envoy's metrics and access log streams. Their calls and connections count against
+   * separate limits, so that they cannot crowd out other calls such as xDS.
+   */
   readonly background?: ReadonlySet<string>
   /** Returns the TLS settings for each new connection, or undefined while there is no certificate. */
   readonly tls: () => GrpcTls | undefined
@@ -148,7 +151,7 @@ export class GrpcPorts {
     }
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
-    // Access to a Unix socket is controlled by its file mode.
+    // Limit pending connections only for TCP. Access to a Unix socket is already restricted by its file mode.
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
     if (!secure) this.#serve(socket, services)
     else if (this.#tlsServer(services)?.emit('connection', socket) !== true) {
@@ -194,7 +197,7 @@ export class GrpcPorts {
     const client = networkOf(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
     const serve: GrpcHandler = (call) => {
-      // Each worker thread of an Envoy opens its own connection for background calls, and keeps it.
+      // Count background connections separately, because every Envoy worker thread keeps one open.
       const counted = services.background?.has(call.path) ? `${client} background` : client
       if (this.#pending.markEstablished(socket) && !this.#admit(socket, counted)) {
         const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections from this client')
@@ -234,7 +237,7 @@ export class GrpcPorts {
   /**
    * Runs a call and counts it against the limit on concurrent calls.
    *
-   * @throws GrpcError if the limit is reached and, counting this call, no other client has more calls than this client
+   * @throws GrpcError if the limit is reached and this client would have the most calls, or tie for the most
    */
   async *#runCall({ serve, background }: GrpcServices, call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()

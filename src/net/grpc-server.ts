@@ -34,7 +34,10 @@ export interface GrpcCall {
   readonly message: Buffer
   /** The encoded messages of a streamed request, as they arrive. */
   readonly messages: AsyncIterable<Buffer>
-  /** Reads a streamed request instead of `messages`, with less memory. @throws GrpcError, or the handler's error */
+  /**
+   * Calls `handle` for each message of a streamed request. Uses less memory than iterating over `messages`.
+   * @throws GrpcError, or the handler's error
+   */
   forEachMessage?(handle: MessageHandler): Promise<void>
   /**
    * Registers `check`, which is called with each message's length before the message is received. If `check` throws,
@@ -42,8 +45,9 @@ export interface GrpcCall {
    */
   onMessageLength?(check: (bytes: number) => void): void
   /**
-   * Lets the client send large messages without waiting for window updates, if this is the connection's only call. The
-   * connection then allows fewer concurrent calls, so that the client cannot make the server buffer more.
+   * Enlarges the HTTP/2 flow-control window, so that the client can send large messages without waiting for window
+   * updates. Has an effect only if this is the connection's first and only call. The limit on concurrent calls is
+   * lowered in proportion, so the total that the server may have to buffer stays about the same.
    */
   widenWindow?(): void
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
@@ -90,7 +94,7 @@ export const GRPC_LIMITS: GrpcLimits = {
 const SESSION_MEMORY_MB = 64
 /** Maximum size of a call's metadata, which stays in memory for the whole call. */
 const MAX_HEADER_BYTES = 16 * 1024
-/** HTTP/2 flow-control windows: the protocol's default, and that of a connection with large messages. */
+/** HTTP/2 flow-control window sizes: `initial` is the protocol's default, and `wide` applies after `widenWindow()`. */
 const WINDOW_BYTES = { initial: 65_535, wide: 512 * 1024 }
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
@@ -138,7 +142,8 @@ class GrpcConnection {
     const from = options.remote.address
     session.on('error', (error) => this.#log.debug('gRPC connection failed', { from, error: messageOf(error) }))
     session.on('stream', (call, headers) => void this.#serve(call, headers))
-    // A client that has closed its side reads no more responses, even though the port allows half-open connections.
+    // Destroy the session when the client half-closes, because such a client reads no more responses. The port allows
+    // half-open connections, so the socket would otherwise stay open.
     stream.once('end', () => session.destroy())
     this.#keepAlive(stream)
     const { ending } = options
@@ -201,14 +206,15 @@ class GrpcConnection {
           check = given
         },
         widenWindow: () => {
-          // Calls that are already open would get the wide window too, whatever the new limit.
+          // Widen only if this is the connection's first and only stream. Other open streams would also get the larger
+          // window, and the lowered stream limit would not apply to them.
           if (this.#session.state.lastProcStreamID === 1) this.#widenWindow()
         },
         metadata: (name) => headers[name]?.toString() ?? '',
         signal: controller.signal,
         remote: this.#options.remote,
       }
-      // A streaming client may wait for the response headers before it sends anything.
+      // Send the headers now, because a streaming client may wait for the response headers before it sends anything.
       if (isStreamed) stream.respond(OK, { waitForTrailers: true })
       const responses = this.#handler(call)[Symbol.asyncIterator]()
       try {
@@ -222,7 +228,8 @@ class GrpcConnection {
       this.#log.debug('gRPC call failed', { path, from: this.#options.remote.address, error: messageOf(error) })
       finish(stream, status, messageOf(error))
     } finally {
-      // The stream stays open for as long as the client does not read the status, and no limit counts its bytes now.
+      // Discard buffered and future request data, which no longer counts against any memory limit. A client can keep
+      // the stream open indefinitely by not reading the final status.
       received.close()
       stream.resume()
     }

@@ -1,5 +1,5 @@
 /**
- * The status with which a gRPC call ends.
+ * gRPC status codes, and the error class that carries one.
  */
 
 /** The status codes of the gRPC specification that this server sends. */

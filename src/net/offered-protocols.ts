@@ -6,9 +6,11 @@ import type { Socket } from 'node:net'
 import { parseClientHello } from './client-hello.ts'
 
 /**
- * Reads the ClientHello and puts its bytes back. The caller limits the time, and the parser limits the size.
+ * Reads the TLS ClientHello, then pushes its bytes back onto the socket for the handshake. The caller must enforce a
+ * timeout. The parser enforces a size limit.
  *
- * @param then - receives no protocols if the bytes are not a ClientHello, so that TLS reports the error
+ * @param then - called with the offered ALPN protocols. For an invalid ClientHello the list is empty, and the TLS
+ *   handshake that follows reports the error.
  */
 export function peekOfferedProtocols(socket: Socket, then: (alpn: readonly string[]) => void): void {
   let bytes: Buffer = Buffer.alloc(0)

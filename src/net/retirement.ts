@@ -1,20 +1,24 @@
 /**
- * Lets the component that verified a connection tell the connection's user to stop starting calls on it. Calls in
- * flight continue, so a certificate can be replaced without a failed call.
+ * Graceful draining ("retirement") of individual connections. The code that verified a connection's certificate can
+ * signal the RPC pool or server port to start no new calls on that connection. In-flight calls continue, so no call
+ * fails when a certificate is replaced.
  */
 import type { Duplex } from 'node:stream'
 
 const retired = new WeakSet<Duplex>()
 const listeners = new WeakMap<Duplex, () => void>()
 
-/** Asks the user of a connection to move to a new connection. */
+/** Marks a connection as retired (draining): in-flight calls finish, and new calls must use a new connection. */
 export function retireConnection(stream: Duplex): void {
   if (retired.has(stream)) return
   retired.add(stream)
   listeners.get(stream)?.()
 }
 
-/** Calls back once when a connection is retired, or at once if it already is. */
+/**
+ * Calls `listener` once when `retireConnection()` is called for the connection, or immediately if that has already
+ * happened.
+ */
 export function onRetired(stream: Duplex, listener: () => void): void {
   if (retired.has(stream)) listener()
   else listeners.set(stream, listener)

@@ -16,7 +16,7 @@ export const MAX_RPC_BODY_BYTES = 64 * 1024 * 1024
 /** Maximum size of a header, which holds an error message, a method name and a sequence number. */
 export const MAX_RPC_HEADER_BYTES = 256 * 1024
 
-/** Payload sizes for the codes ca..d3 and d4..d8. */
+/** Payload sizes for the msgpack type codes 0xca to 0xd3 (numbers) and 0xd4 to 0xd8 (fixext). */
 const SCALAR_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17]
 
 /**

@@ -2,8 +2,8 @@
  * The RPC connection pool: yamux sessions to other servers, with reuse of idle streams.
  *
  * The pool starts with one connection per target server, and opens another when the existing connections reach their
- * call limit. The last connection to each target is reserved for this server's internal calls, so that pings, refreshes
- * of cached ACL tokens and replication succeed regardless of client load.
+ * call limit. One additional connection to each target is reserved for this server's internal calls, so that pings,
+ * refreshes of cached ACL tokens and replication succeed regardless of client load.
  *
  * Everything is bounded: connections, calls and idle streams per connection, dial time and call time. At the connection
  * limit, the least recently used idle connection is evicted. A cancelled call resets its stream. A session that is dead
@@ -283,7 +283,10 @@ export class RpcConnectionPool {
   }
 }
 
-/** @param number - the index of the connection among the target's connections */
+/**
+ * Returns a connection's key in the pool.
+ * @param number - the index of the connection among the target's connections
+ */
 function keyOf({ datacenter, node, address }: RpcTarget, number: number): string {
   return JSON.stringify([datacenter, node, address ?? '', number])
 }

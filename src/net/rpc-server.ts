@@ -195,7 +195,7 @@ class RpcStreamServer implements RequestMemoryOwner {
     else this.#advance()
   }
 
-  /** @returns whether the stream must be closed after this response */
+  /** Runs the handler and writes its response. @returns whether the stream must be closed after this response */
   async #respond(header: RequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
     let error = ''
     let last = false

@@ -53,12 +53,18 @@ export interface ClientAgents {
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
 }
 
-/** The ALPN protocol with which a datacenter that has no certificate yet redeems an invitation. */
+/** The ALPN protocol for redeeming a federation invitation. The joining datacenter has no client certificate yet. */
 export const JOIN_ALPN = 'hanse/join'
 
-/** Native TLS for the servers of other datacenters, whose identity and CAs can differ from the local ones. */
+/**
+ * TLS settings for connections from servers in other datacenters. These connections can use a different certificate and
+ * different CAs than connections within the datacenter.
+ */
 export interface WanTls {
-  /** Returns the same object for as long as the content is unchanged. While undefined, connections are closed. */
+  /**
+   * Returns this server's WAN TLS identity, which must be the same object until its content changes. If the result is
+   * undefined, incoming WAN connections are closed.
+   */
   identity(): TlsIdentity | undefined
   /**
    * Checks a client whose certificate chains to a trusted CA.
@@ -67,7 +73,10 @@ export interface WanTls {
    * @returns the reason to refuse the client, or undefined
    */
   admit(socket: TLSSocket, own: TlsIdentity): string | undefined
-  /** Whether a DNS SAN counts on a connection that the local CA has verified. */
+  /**
+   * Whether to trust a DNS SAN in a client certificate that the local datacenter's CA signed. Untrusted SANs are
+   * ignored.
+   */
   isLocalName(name: string): boolean
   /** Returns the identity to present for JOIN_ALPN, or undefined if this server accepts no invitations. */
   joinIdentity(): TlsIdentity | undefined
@@ -124,14 +133,17 @@ export interface ServerPortOptions {
    * servers of other datacenters do. By default, any certificate from our CA is accepted.
    */
   readonly admits?: (peerNames: readonly string[]) => boolean
-  /** Called for each connection before it is served. Returns a reason to refuse it, and may also close it later. */
+  /**
+   * Called for each connection before it is served. Returns the reason to refuse the connection, or undefined to accept
+   * it. The callback may retain an accepted stream in order to close it later.
+   */
   readonly refusal?: (stream: Duplex, info: ConnectionInfo) => string | undefined
   /**
    * Enables auto-encrypt. If absent, only certificates from the CA in `identity` are accepted, and TLS without a client
    * certificate (protocol byte 7) is refused.
    */
   readonly clientAgents?: ClientAgents | undefined
-  /** If absent, native TLS uses `identity`. */
+  /** TLS settings for connections from other datacenters. If absent, those connections use `identity`. */
   readonly wan?: WanTls | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>

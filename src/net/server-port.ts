@@ -148,7 +148,7 @@ export class ServerPort {
     )
   }
 
-  /** @throws LISTEN_IN_USE, LISTEN_FAILED */
+  /** Binds the port and starts accepting connections. @throws LISTEN_IN_USE, LISTEN_FAILED */
   async listen(): Promise<void> {
     const { host, port, setting = 'ports.server' } = this.#options
     await listenOn(this.#server, { host, port, setting })
@@ -249,7 +249,7 @@ export class ServerPort {
     if (native || isAutoEncrypt || byte === FIRST_BYTE.tls) {
       const servers = this.#tlsServers()
       if (!servers) return this.#refuse(socket, 'TLS is not configured')
-      // Without a configured CA, Node would trust all public CAs.
+      // Client verification requires a configured CA. Without one, Node would trust all public CAs.
       const verified = native || (!isAutoEncrypt && this.#options.verifyIncoming())
       if (verified && servers.identity.caPem.trim() === '') return this.#refuse(socket, 'TLS needs a CA')
       if (native) socket.unshift(Buffer.from([byte]))
@@ -412,7 +412,8 @@ export class ServerPort {
       this.#refuse(socket, 'client certificate is not for a client agent', info.peerUris.join(', '))
       return
     }
-    // The local CA can be this datacenter's own, so it never vouches for the servers of another datacenter.
+    // Drop SANs that claim to be a server of another datacenter. The local CA may be private to this datacenter, so it
+    // is not trusted to certify such names.
     const peerNames = info.peerNames.filter((name) => this.#options.wan?.isLocalName(name) ?? true)
     this.#firstByte(socket, (byte) => this.#byByte(socket, byte, { ...info, peerNames, clientAgent }))
   }

@@ -126,7 +126,7 @@ function onHeader(state: YamuxState, header: FrameHeader, nowMs: number, out: Ya
   if ((header.flags & FLAG.fin) !== 0 && complete) onRemoteFin(state, header.stream, stream, out)
 }
 
-/** @returns false if the rest of the frame must be ignored */
+/** Accepts or rejects a stream that the peer opens. @returns false if the rest of the frame must be ignored */
 function onSyn(state: YamuxState, header: FrameHeader, out: YamuxEffect[]): boolean {
   const theirs = header.stream % 2 === (state.role === 'server' ? 1 : 0)
   if (!theirs) {
@@ -252,7 +252,8 @@ function onConsumed(state: YamuxState, id: number, bytes: number, out: YamuxEffe
 }
 
 /**
- * No data can be pending here: the session ends a stream only after the stream's last write was reported as `written`.
+ * Half-closes a stream by sending FIN. No data can be pending here: the session ends a stream only after the stream's
+ * last write was reported as `written`.
  */
 function onEnd(state: YamuxState, id: number, out: YamuxEffect[]) {
   const stream = state.streams.get(id)

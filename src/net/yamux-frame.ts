@@ -44,7 +44,7 @@ function isFrameType(value: number | undefined): value is FrameType {
   return value !== undefined && value <= FRAME.goAway
 }
 
-/** @throws YAMUX_PROTOCOL for an unsupported version or an unknown type */
+/** Decodes a 12-byte frame header. @throws YAMUX_PROTOCOL for an unsupported version or an unknown type */
 export function decodeFrameHeader(bytes: Buffer): FrameHeader {
   const [version, type] = bytes
   if (version !== YAMUX_VERSION) throw netError('YAMUX_PROTOCOL', { reason: `frame of version ${version}` })
@@ -75,7 +75,7 @@ export class FrameParser {
   }
 
   /**
-   * @param maxFrames - stop after this many headers, even if bytes remain
+   * Parses the next chunk of the byte stream. @param maxFrames - stop after this many headers, even if bytes remain
    * @returns the number of bytes consumed
    * @throws YAMUX_PROTOCOL, after which the connection is unusable
    */
