@@ -1,16 +1,16 @@
 /**
- * The interface of a place that stores backups. This file contains only types.
+ * The interface of a backup destination, such as a directory or an S3 bucket. This file contains only types.
  */
 
-/** A flat collection of files. All methods stop when the signal aborts. */
+/** Storage for backup files, without subdirectories. Each method takes a signal that cancels the operation. */
 export interface Destination {
-  /** The metric label. */
+  /** The type of storage, which is also the `destination` label of the backup metrics. */
   readonly kind: 'directory' | 's3'
   /** The path or URL, for messages. */
   readonly location: string
-  /** Returns the names that start with `prefix`. */
+  /** Lists the file names that start with `prefix`. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>
-  /** Stores a file durably. The name appears only once the file is complete. */
+  /** Stores a file durably. The file becomes visible only after it has been written completely. */
   write(name: string, content: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>
   read(name: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Deletes a file. A missing file is not an error, because another server may have deleted it. */

@@ -9,7 +9,11 @@ import type { Destination } from './destination.ts'
 const OWNER_ONLY_FILE = 0o600
 const OWNER_ONLY_DIRECTORY = 0o700
 
-/** @param writer - the node ID. Each server has one temporary file, so a crash leaves at most that file behind. */
+/**
+ * Creates a backup destination that writes to a directory.
+ * @param writer - this server's node ID, used in the temporary file's name. The server reuses that name, so crashes
+ *   leave at most one temporary file per server.
+ */
 export function directoryDestination(directory: string, writer: string): Destination {
   return {
     kind: 'directory',

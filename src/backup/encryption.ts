@@ -10,15 +10,15 @@ const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a14
 const RECIPIENT_PREFIX = 'age'
 const RECIPIENT = new RegExp(`^${RECIPIENT_PREFIX}1([${BECH32}]{58})$`)
 
-/** An age key pair. `identity` is the private key. */
+/** A key pair for `age` encryption: `identity` is the private key, and `recipient` is the public key. */
 export interface BackupKey {
   readonly identity: string
   readonly recipient: string
 }
 
 /**
- * Whether a text is an X25519 public key with a valid checksum (BIP 173). The library's check is not used, because
- * configuration is validated synchronously.
+ * Whether a string is an `age` X25519 public key with a valid Bech32 checksum (BIP 173). The check is implemented here
+ * because configuration validation is synchronous, whereas the `age` library is imported asynchronously.
  */
 export function isBackupRecipient(text: string): boolean {
   const data = RECIPIENT.exec(text)?.[1]
@@ -41,7 +41,7 @@ export async function generateBackupKey(): Promise<BackupKey> {
   return { identity, recipient: await identityToRecipient(identity) }
 }
 
-/** Encrypts a stream, so that the private key of any of the recipients can decrypt it. */
+/** Encrypts a stream with the public keys in `recipients`. Any one of the matching private keys can decrypt it. */
 export async function* encryptBackup(
   plain: AsyncIterable<Uint8Array>,
   recipients: readonly string[],
@@ -69,13 +69,14 @@ export async function* decryptBackup(
   try {
     for (const identity of identities) decrypter.addIdentity(identity)
   } catch {
-    // The library's error quotes the key.
+    // Discard the library's error, because its message contains the private key.
     throw backupError('BACKUP_UNDECRYPTABLE', { reason: 'a private key in the key file is damaged' })
   }
   try {
     yield* await decrypter.decrypt(ReadableStream.from(encrypted))
   } catch (error) {
-    // The library quotes the first line of a file in another format, which could be a key file.
+    // Replace the library's "invalid version" message, which quotes the input's first line. That line could be a secret
+    // if the user passed a key file instead of a backup.
     const reason = /invalid version/.test(messageOf(error)) ? 'it is not in the age format' : messageOf(error)
     throw backupError('BACKUP_UNDECRYPTABLE', { reason })
   }

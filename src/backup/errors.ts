@@ -1,5 +1,5 @@
 /**
- * Backup errors: unusable keys and credentials, and backups that do not verify.
+ * Backup errors: unusable keys and credentials, and backups that fail verification.
  */
 import { errorTable } from '#base'
 
@@ -16,6 +16,7 @@ export const backupError = errorTable({
   BACKUP_UNDECRYPTABLE: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot decrypt backup: ${reason}`,
-    hint: () => 'Use the private key of one of the "backup.recipients", and a complete backup file',
+    hint: () =>
+      'Check that the private key matches a public key in "backup.recipients", and that the backup file is not truncated',
   },
 })

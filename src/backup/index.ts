@@ -1,7 +1,7 @@
 /**
  * Scheduled backups: encrypted snapshots in a directory or an S3 bucket, with verification and retention.
  *
- * The libraries for encryption and S3 are loaded on first use, so a server without backups does not pay for them.
+ * The libraries for encryption and S3 are loaded on first use, so a server without backups never loads them.
  */
 export { decryptBackup, generateBackupKey, isBackupRecipient } from './encryption.ts'
 export { backupError } from './errors.ts'

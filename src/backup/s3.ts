@@ -1,12 +1,12 @@
 /**
- * Stores backups in a bucket of S3 or a compatible server.
+ * Stores backups in an S3 or S3-compatible bucket.
  */
 import { readFile } from 'node:fs/promises'
 import { codeOf, messageOf } from '#base'
 import type { Destination } from './destination.ts'
 import { backupError } from './errors.ts'
 
-/** Maximum number of names in a listing, which is ten times the highest `backup.retain`. */
+/** Maximum number of S3 objects to list: ten times the highest allowed value of `backup.retain`. */
 const MAX_LISTED = 100_000
 
 /** The location of the backups, and the credentials. */
@@ -19,12 +19,15 @@ export interface S3Settings {
   readonly credentialsFile: string
 }
 
-/** Returns a destination that reads the credentials for each operation, so that they can change without a restart. */
+/**
+ * Creates an S3 backup destination. Each operation rereads the credentials file, so credentials can be rotated without
+ * a restart.
+ */
 export function s3Destination({ bucketUrl, region, prefix, credentialsFile }: S3Settings): Destination {
   const connect = async (signal: AbortSignal) => {
     const { S3mini } = await import('s3mini')
     const credentials = await readCredentials(credentialsFile)
-    // A redirect could send the signed request to another host.
+    // Do not follow redirects, which could send the signed request to another host.
     const abortableFetch: typeof fetch = (url, init) => fetch(url, { ...init, signal, redirect: 'error' })
     return new S3mini({ ...credentials, endpoint: bucketUrl, region, fetch: abortableFetch })
   }

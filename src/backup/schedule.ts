@@ -1,9 +1,10 @@
 /**
  * Takes backups on a schedule, and reports when they are late.
  *
- * The destination is the only record of past backups. Every server writes a backup when the destination has no recent
- * one, the leader first. Servers that share a destination therefore write one backup per interval between them, and
- * servers with a disk of their own each keep a complete series. A restart does not reset the schedule.
+ * Servers keep no record of past backups: each server lists the destination, and writes a backup if it finds no recent
+ * one. Followers wait briefly, so that the leader goes first. Servers that share a destination therefore write a total
+ * of one backup per interval. Servers with separate disks each write a complete series. A restart does not reset the
+ * schedule.
  */
 import type { Readable } from 'node:stream'
 import { type Clock, type Logger, type Metrics, messageOf, type Random, sleep } from '#base'
@@ -16,18 +17,24 @@ import { BackupSeries } from './series.ts'
 /** Maximum time for one attempt: listing, writing, verifying and pruning. */
 const ATTEMPT_TIMEOUT_MS = 3_600_000
 const MAX_RETRY_MS = 60_000
-/** A follower gives the leader between one and two times this long, or this share of the interval, to go first. */
+/**
+ * When a backup is due, a follower waits so that the leader can write it first. The base delay is
+ * `FOLLOWER_DELAY_SHARE` of the backup interval, capped at this value. Jitter multiplies the delay by 1 to 2.
+ */
 const MAX_FOLLOWER_DELAY_MS = 120_000
 const FOLLOWER_DELAY_SHARE = 0.2
-/** A backup is late once the newest one is this many intervals old. */
+/** BACKUP_LATE is reported when the newest backup is older than this many backup intervals. */
 const LATE_AFTER_INTERVALS = 2
-/** A backup that is dated further ahead comes from a wrong clock, and must not postpone the next backup. */
+/**
+ * The scheduler ignores backups dated more than this far in the future. Such a timestamp comes from an incorrect clock,
+ * and would otherwise postpone the next backup.
+ */
 const MAX_CLOCK_SKEW_MS = 60_000
 const MEASURE_INTERVAL_MS = 10_000
 
 /** The `backup` section of the configuration. */
 export interface BackupSettings {
-  /** The age public keys that can decrypt the backups. */
+  /** The `age` public keys used to encrypt the backups. Any matching private key can decrypt them. */
   readonly recipients: readonly string[]
   readonly intervalMs: number
   readonly retain: number
@@ -38,7 +45,9 @@ export interface BackupSettings {
 export interface BackupDependencies {
   readonly datacenter: string
   readonly nodeId: string
-  /** Returns the ID of the datacenter's data, or undefined before the data exists. */
+  /**
+   * Returns the ID that identifies the datacenter's stored state, or undefined until the store has been initialized.
+   */
   readonly dataId: () => string | undefined
   /** Returns a snapshot archive that includes every acknowledged write. */
   readonly snapshot: () => Promise<Readable>
@@ -49,7 +58,7 @@ export interface BackupDependencies {
   readonly metrics: Metrics
 }
 
-/** A destination whose backups are late or failing, in the form of `hanse federation status`. */
+/** A problem that `hanse federation status` shows when backups to a destination are overdue or failing. */
 export interface BackupProblem {
   readonly Code: 'BACKUP_LATE'
   readonly Message: string
@@ -62,11 +71,13 @@ interface Progress {
   newestWallMs: number | undefined
   /** Why the last attempt failed; empty if it succeeded. */
   failure: string
-  /** The backups that have failed verification, and that the destination may still have because deleting failed too. */
+  /**
+   * Names of the backups that failed verification. Such a backup is deleted, but can remain if the deletion also fails.
+   */
   unverified: readonly string[]
 }
 
-/** Keeps each configured destination supplied with backups. */
+/** Periodically writes a backup to each configured destination. */
 export class BackupSchedule {
   readonly #settings: BackupSettings
   readonly #dependencies: BackupDependencies
@@ -119,7 +130,10 @@ export class BackupSchedule {
       })
   }
 
-  /** Without any backup, the first failure is enough: the settings have probably never worked. */
+  /**
+   * Whether a destination's backups are overdue. A destination with no backup at all is reported after the first failed
+   * attempt, because its settings are probably wrong.
+   */
   #isLate(progress: Progress): boolean {
     if (progress.newestWallMs === undefined && progress.failure !== '') return true
     return this.#ageMs(progress) > LATE_AFTER_INTERVALS * this.#settings.intervalMs
@@ -177,7 +191,8 @@ export class BackupSchedule {
     const verified = past.find(({ name }) => !progress.unverified.includes(name))
     progress.newestWallMs = verified?.wallMs
     progress.unverified = past.slice(0, verified && past.indexOf(verified)).map(({ name }) => name)
-    // An unverified backup still postpones the next, so that retries do not fill a destination that deletes nothing.
+    // Schedule from the newest backup even if it failed verification. Otherwise, frequent retries would fill up a
+    // destination where deletions fail.
     const [newest] = past
     const dueInMs = newest === undefined ? 0 : newest.wallMs + intervalMs - clock.wallMs()
     if (dueInMs > 0) return { waitMs: dueInMs, yields: false }
@@ -187,7 +202,7 @@ export class BackupSchedule {
     }
     const archive = await snapshot()
     try {
-      // A restore may have replaced the data, which then belongs to another series.
+      // If a restore changed the data ID while the snapshot was being taken, start over: backup names include that ID.
       if (dataId() !== id) return { waitMs: 0, yields: false }
       const backup = await series.add(archive, recipients, clock.wallMs(), signal)
       progress.newestWallMs = backup.wallMs
@@ -201,7 +216,7 @@ export class BackupSchedule {
   }
 }
 
-/** Includes the cause, because `fetch` reports every network error as "fetch failed". */
+/** Formats an error together with its `cause`, because `fetch` reports every network error as "fetch failed". */
 function describeFailure(error: unknown): string {
   const cause = error instanceof TypeError && error.cause !== undefined ? `: ${messageOf(error.cause)}` : ''
   return `${messageOf(error)}${cause}`

@@ -1,9 +1,9 @@
 /**
- * One datacenter's backups in one destination: their names, how one is written and verified, and retention.
+ * Naming, writing, verification and retention of one datacenter's backups in one destination.
  *
- * A name has the form `dc1-1a2b3c4d-20260131T081500Z.snap.age`. The middle part identifies the datacenter's data. A
- * server that has lost its data therefore starts a new series, and its retention cannot delete the backups that are
- * needed to restore it.
+ * A name has the form `dc1-1a2b3c4d-20260131T081500Z.snap.age`. The middle part comes from the ID of the datacenter's
+ * stored state. A server that has lost its data gets a new ID, and therefore starts a new series of backups. Retention
+ * applies per series, so that server never deletes the older backups that are needed for recovery.
  */
 import type { Readable } from 'node:stream'
 import { messageOf } from '#base'
@@ -17,7 +17,7 @@ const SUFFIX = '.snap.age'
 const STAMP = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.snap\.age$/
 const CLEANUP_TIMEOUT_MS = 5000
 
-/** A stored backup, and the time in its name. */
+/** A backup's file name, and the timestamp parsed from that name. */
 export interface Backup {
   readonly name: string
   readonly wallMs: number
@@ -28,7 +28,7 @@ export class BackupSeries {
   readonly #destination: Destination
   readonly #prefix: string
 
-  /** @param dataId - identifies the data, and is preserved by a restore */
+  /** @param dataId - the ID of the datacenter's stored state, which a snapshot restore preserves */
   constructor(destination: Destination, datacenter: string, dataId: string) {
     this.#destination = destination
     this.#prefix = `${datacenter}-${dataId.slice(0, DATA_ID_CHARACTERS)}-`
@@ -46,8 +46,9 @@ export class BackupSeries {
   }
 
   /**
-   * Encrypts and stores a snapshot, then reads it back, decrypts it and checks the archive. The server has no
-   * recipient's private key, so it adds a recipient whose private key exists only during this call.
+   * Encrypts and stores a snapshot, then reads it back, decrypts it and checks the archive. The server does not have
+   * the operator's private keys. To be able to decrypt the backup, the server also encrypts it with a temporary key
+   * pair, which is discarded after this call.
    *
    * @throws BACKUP_NOT_VERIFIED after deleting the backup, and the destination's errors
    */
@@ -64,9 +65,9 @@ export class BackupSeries {
     return { name, wallMs }
   }
 
-  /** Deletes the oldest backups up to `latest`, so that `retain` of them remain. */
+  /** Keeps the newest `retain` backups and deletes the older ones. Backups dated after `latest` are left alone. */
   async prune(latest: Backup, retain: number, signal: AbortSignal): Promise<void> {
-    // A file from the future must not push out the real backups.
+    // Skip files with future timestamps. Counting them towards `retain` would cause valid backups to be deleted.
     const past = (await this.list(signal)).filter(({ wallMs }) => wallMs <= latest.wallMs)
     for (const { name } of past.slice(retain)) await this.#destination.delete(name, signal)
   }
