@@ -66,7 +66,7 @@ async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<A
   const bytes = new ByteQueue(gunzip)
   try {
     const meta = await readFiles(bytes, sink)
-    // The decompressor stops at the end of its stream and ignores any trailing bytes.
+    // Compare byte counts to detect data after the gzip stream, which the decompressor silently ignores.
     if (gunzip.bytesWritten !== input.bytes) throw damaged('it has trailing bytes')
     return meta
   } catch (error) {
@@ -123,7 +123,7 @@ async function readSmallFile(bytes: ByteQueue, name: string, limitBytes: number)
   return content
 }
 
-/** @returns the SHA-256 checksum of the state file */
+/** Reads state.bin and passes any Hanse records to the sink. @returns the SHA-256 checksum of the state file */
 async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Promise<string> {
   const size = readTarHeader(await bytes.take(BLOCK_BYTES), STATE_FILE)
   if (size > MAX_STATE_BYTES)

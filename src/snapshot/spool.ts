@@ -1,7 +1,7 @@
 /**
  * A temporary file for a snapshot's records while they are collected or verified. The records go to disk because they
- * may not fit in memory. The file is unlinked immediately because the records contain private keys and tokens, so it
- * disappears when it is closed or the process dies.
+ * may not fit in memory. The records contain private keys and tokens, so the file is unlinked as soon as it is opened.
+ * Its data then disappears when the file is closed or the process dies.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
@@ -18,7 +18,7 @@ export class Spool {
   readonly #file: FileHandle
   #bytes = 0
 
-  /** @throws SNAPSHOT_NO_SPACE */
+  /** Creates a temporary file in `directory` and unlinks it. @throws SNAPSHOT_NO_SPACE */
   static async open(directory: string): Promise<Spool> {
     const path = join(directory, `.snapshot-${randomUUID()}`)
     try {
