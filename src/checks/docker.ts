@@ -154,7 +154,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** @throws DockerProblem */
+/** Converts a DOCKER_HOST address to connection options. @throws DockerProblem if the address is invalid */
 function dockerTarget(address: string): http.RequestOptions {
   if (address.startsWith('unix://')) return { socketPath: address.slice('unix://'.length) }
   const at = /^(?:tcp|http):\/\/([^/]+)\/?$/.exec(address)?.[1]
