@@ -39,7 +39,7 @@ function first(body: string | undefined): JsonValue {
   return Array.isArray(list) ? (list[0] ?? null) : list
 }
 
-/** @throws WATCH_PARAMETER_MISSING */
+/** Returns the value of a required watch parameter. @throws WATCH_PARAMETER_MISSING */
 function required(type: string, parameter: string, value: string | undefined): string {
   if (value === undefined || value === '') throw watchError('WATCH_PARAMETER_MISSING', { type, parameter })
   return value
@@ -82,7 +82,7 @@ const TYPES: Readonly<Record<string, Make>> = {
 
 export const WATCH_TYPES: readonly string[] = Object.keys(TYPES)
 
-/** The slashes of a key are part of the path. */
+/** URL-encodes a KV key, leaving its slashes as path separators. */
 const keyPath = (key: string): string => key.split('/').map(segment).join('/')
 
 /** Returns the blocking query for a watch. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
