@@ -27,7 +27,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Connections to {{ $labels.destination }} in {{ $labels.destination_datacenter }} fail"
-      # Both proxies may report one denial. The range is shorter than `for`, so that a single denial does not fire.
+      # The caller's proxy and the destination's proxy may both report the same denial, so use the larger count.
+      # The rate window (5m) is shorter than `for` (10m), so that a single denial does not fire the alert.
       - alert: HanseCallsDenied
         expr: |
           max without (reporter) (
