@@ -1,6 +1,6 @@
 /**
- * The limits and the validation of KubernetesService records. The servers reject a record with a problem, and the
- * controller can use the same rules to keep one Service from failing the write of others.
+ * The limits and the validation of KubernetesService records. The servers reject invalid records. The controller can
+ * run the same checks first, so that one invalid Service does not fail a whole batch of writes.
  */
 import { ipToBytes } from '#base'
 import type { KubernetesService, KubernetesServicePort } from '#codec'
@@ -12,11 +12,11 @@ export const KUBERNETES_SERVICE_LIMITS = {
   operations: 64,
   /** Records in one datacenter. Kubernetes supports 10,000 Services, and a name migration needs two records for each. */
   records: 20_000,
-  /** Records of one Kubernetes namespace, so that one tenant cannot use up those of the datacenter. */
+  /** Records of one Kubernetes namespace, so that one tenant cannot exhaust the datacenter's limit. */
   recordsPerNamespace: 5_000,
   /** Characters in `ID` and `Service`. */
   nameLength: 256,
-  /** Kubernetes assigns one for each IP family. */
+  /** Kubernetes assigns one ClusterIP per IP family. */
   clusterIps: 2,
   ports: 256,
   hosts: 512,
@@ -47,7 +47,7 @@ export function kubernetesServiceProblem(record: KubernetesService): string | un
     labelProblem('Namespace', record.Namespace) ??
     labelProblem('Name', record.Name) ??
     nameProblem('Service', record.Service) ??
-    // `?` starts the port, host or datacenter of an upstream ID.
+    // `?` is rejected because upstream IDs use it as the separator before a port, host or datacenter.
     (/[?*]/.test(record.Service) ? `Service ${quoted(record.Service)} contains "?" or "*"` : undefined) ??
     listProblem('ClusterIPs', record.ClusterIPs ?? [], clusterIps, clusterIpProblem) ??
     portsProblem(record.Ports ?? []) ??

@@ -30,7 +30,10 @@ export function portSni(trustDomain: string, port: string, { service, datacenter
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
-/** A service, narrowed to a subset or to one pod, and to a named port. Empty fields select everything or the default. */
+/**
+ * Selects endpoints of a service. An empty `subset` and `host` select all instances, and an empty `port` selects the
+ * default port.
+ */
 export interface EndpointSelection extends DestinationService {
   readonly subset: string
   /** A pod's host name. It takes precedence over `subset`. */

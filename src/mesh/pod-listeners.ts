@@ -11,7 +11,7 @@ const KINDS: readonly string[] = ['request', 'connect', 'scrape']
 const MAX_LISTENERS = 256
 const MAX_PORT = 65_535
 
-/** One listener. */
+/** A plaintext sidecar listener for one probe, lifecycle hook or metrics endpoint of a pod. */
 export const PodListener = struct('PodListener', {
   /**
    * `request`: an `httpGet` probe or hook. `connect`: a `tcpSocket` probe, which Envoy answers itself. `scrape`: the
@@ -21,13 +21,15 @@ export const PodListener = struct('PodListener', {
   listenerPort: int,
   /** The application's port. */
   port: int,
-  /** The only request target that is served, with its query. */
+  /** The path and query that the listener serves. No other request is served. */
   target: string,
   /** `https` if the application expects TLS; otherwise empty. */
   protocol: string,
-  /** Lowercase names of the further request headers that reach the application. */
+  /** Lowercase names of additional request headers to forward to the application. */
   headers: list(string),
-  /** For `request`, how long Envoy holds the request. For `connect`, the interval of Envoy's connection attempts. */
+  /**
+   * For `request`, how long Envoy delays the request. For `connect`, the interval between Envoy's connection attempts.
+   */
   delayMs: int,
 })
 export type PodListener = Infer<typeof PodListener>

@@ -9,22 +9,29 @@ export const POD_NAMESPACE_META = 'k8s-namespace'
 /** Service meta key with the pod's UID. */
 export const POD_UID_META = 'pod-uid'
 /**
- * `Proxy.Config` key with the IDs of further sidecar registrations on the same node. The same Envoy serves their
+ * `Proxy.Config` key with the IDs of additional sidecar registrations on the same node. The same Envoy serves their
  * inbound traffic on the same port, each with its own certificate and intentions.
  */
 export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
-/** `Proxy.Config` key that gives a gateway's Envoy the faster statistics tags of a namespaced pod's sidecar. */
+/**
+ * `Proxy.Config` key that enables faster stats tag extraction in a gateway's Envoy, as used by the sidecars of pods
+ * with namespace-qualified service names.
+ */
 export const FAST_STATS_TAGS_CONFIG = 'envoy_fast_stats_tags'
-/** `Proxy.Config` key that is false if Envoy's bootstrap must not report traffic. */
+/** `Proxy.Config` key that, when false, disables traffic reports in Envoy's bootstrap configuration. */
 export const TRAFFIC_REPORTS_CONFIG = 'envoy_traffic_reports'
-/** `Proxy.Config` key with an address that Envoy connects to if the application refuses `LocalServiceAddress`. */
+/**
+ * `Proxy.Config` key with a fallback address for the application, used if connections to `LocalServiceAddress` are
+ * refused.
+ */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
 /**
- * `Proxy.Config` key that keeps a transparent proxy's calls to its own service out of the mesh. It is set for flat pods
- * with excluded inbound ports, whose peers call each other on those ports in plaintext.
+ * `Proxy.Config` key that keeps a transparent proxy's calls to its own service out of the mesh. It is set for pods that
+ * have an unqualified (flat) service name and excluded inbound ports, because replicas call each other on those ports
+ * in plaintext.
  */
 export const BYPASS_OWN_SERVICE_CONFIG = 'bypass_own_service'
-/** `Proxy.Config` key that is true if the service stands for a headless Kubernetes Service. */
+/** `Proxy.Config` key that is true if the service represents a headless Kubernetes Service. */
 export const HEADLESS_SERVICE_CONFIG = 'headless_service'
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
 export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'

@@ -89,7 +89,8 @@ function permissionMatches(permission: IntentionPermission, request: CallRequest
 }
 
 /**
- * @param grants - whether a match allows the request. A regex that exceeds the matching budget never allows a request.
+ * Whether the request path matches the permission. A regex that exceeds the matching budget never allows a request.
+ * @param grants - whether a match allows the request
  */
 function pathMatches(http: HttpPermission, paths: Paths, grants: boolean): boolean {
   const conditions = pathConditions(http, grants)

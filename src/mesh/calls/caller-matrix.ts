@@ -11,12 +11,15 @@ import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 export type CallerPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
 
 /**
- * Placeholder for all source services or datacenters that no intention rule names. The value cannot collide with a
+ * Placeholder for all source services or datacenters that appear in no intention rule. The value cannot collide with a
  * valid service or datacenter name.
  */
 export const OTHER_CALLERS = ''
 
-/** Returns the classes that contain a service or a class, smallest first. */
+/**
+ * Returns the caller classes that a source belongs to, most specific first: the source itself, its namespace wildcard
+ * if any, then OTHER_CALLERS.
+ */
 const classesOf = (name: string): readonly string[] =>
   name === OTHER_CALLERS ? [name] : coveringNames(name).map((each) => (each === '*' ? OTHER_CALLERS : each))
 
@@ -28,8 +31,8 @@ export class CallerMatrix {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
   /**
-   * The sources named in intention rules, plus OTHER_CALLERS. A namespace wildcard stands for the services of its
-   * namespace that no rule names.
+   * The sources named in intention rules, plus OTHER_CALLERS. A namespace wildcard represents the services in that
+   * namespace that have no rule of their own.
    */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>

@@ -54,7 +54,8 @@ export function interpretPath(target: string): PathInterpretations | undefined {
     exact.add(strict)
     if (loose !== strict) generous.add(loose)
   }
-  // The built-in sidecar forwards these characters unescaped, even in path segments that normalization would drop.
+  // Include the raw path if it has UNSAFE characters, because the built-in sidecar forwards them unescaped, even in
+  // path segments that normalization would drop.
   const unescaped = UNSAFE.test(path) ? [path, decoded(path, UNRESERVED)] : []
   return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
@@ -114,7 +115,10 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
   return { literal, exact, generous: condition(generousReading), deniesDecoded }
 }
 
-/** The last segment of a prefix may be incomplete: `/.` is a prefix of `/.git`, not a dot segment. */
+/**
+ * Normalizes a path prefix with `reading`, treating the last segment as incomplete: `/.` is a prefix of `/.git`, not a
+ * dot segment.
+ */
 function prefixReading(prefix: string, reading: (path: string) => string): string {
   const continued = reading(`${prefix}\u0001`)
   return continued.endsWith('%01') ? continued.slice(0, -3) : continued
@@ -143,7 +147,7 @@ function fullyDecoded(path: string): string {
 /** Percent-encodes the characters that a path must not contain. */
 const escaped = (path: string): string => path.toWellFormed().replace(/[^!-~]|["<>^`{|}]/gu, encodeURIComponent)
 
-/** @param kept - formats an escape that stays encoded */
+/** Percent-decodes the characters that match `wanted`. `kept` formats the escapes that stay encoded. */
 function decoded(path: string, wanted: RegExp, kept = (code: string) => code.toUpperCase()): string {
   return path.replace(/%[0-9A-Fa-f]{2}/g, (code) => {
     const character = String.fromCharCode(Number.parseInt(code.slice(1), 16))

@@ -144,7 +144,7 @@ export class ChainResolvers {
         MeshGateway: MeshGatewayMode.of({ Mode: external === '' ? this.#context.meshGatewayMode(mode) : '' }),
         Subset: entry?.Subsets?.[name.subset] ?? ResolverSubset.of(),
         ...(defaults === undefined ? {} : { TransparentProxy: defaults.TransparentProxy }),
-        // Earlier releases stored any mode in proxy-defaults.
+        // Ignore an unknown mode: a proxy-defaults entry written by an earlier release may contain one.
         PrioritizeByLocality: LOCALITY_MODES.includes(Mode) ? { Mode } : null,
         External: external !== '',
         SNI: external === '' ? sni : external,

@@ -14,7 +14,7 @@ function* apiGatewayProblems(entry: ApiGateway): Generator<string> {
   }
 }
 
-/** Does not check that the key matches the certificate. */
+/** Checks the PEM format of the key and the certificate, but not that the key matches the certificate. */
 function* certificateProblems(entry: InlineCertificate): Generator<string> {
   try {
     createPrivateKey(entry.PrivateKey)

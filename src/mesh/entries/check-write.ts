@@ -86,7 +86,10 @@ function checkChange(before: EntrySource, change: EntryChange, datacenter: strin
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
   if (change.kind !== 'proxy-defaults' && !CHAIN_KINDS.has(change.kind)) return
   const protocolBefore = protocolsIn(before, datacenter)
-  /** An entry that was already invalid when it was restored or replicated must not block writes to other entries. */
+  /**
+   * Runs a check, but ignores a failure that also occurred before the change. An entry that was already invalid when it
+   * was restored or replicated must not block writes to other entries.
+   */
   const unlessAsBefore = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure

@@ -85,7 +85,7 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
   ['COMMON_DURATION', { argument: /^\w+:\w+(?::[mun]s)?$/ }],
 ]
 
-/** All variables by name. */
+/** The syntax of each Envoy format variable (command operator), keyed by variable name. */
 export const formatVariables = lazy(
   (): ReadonlyMap<string, VariableForm> =>
     new Map(FORMS.flatMap(([names, form]) => (names.match(/\w+/g) ?? []).map((name) => [name, form] as const))),
@@ -114,8 +114,9 @@ export function formatStringProblem(value: string): string | undefined {
  */
 const SECRET_READING_VARIABLE = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
 /**
- * Before Envoy parses a header value as a format string, it rewrites `%UPSTREAM_METADATA(["a", "b"])%`, even between
- * `%%` escapes. The rewrite decodes the JSON argument, so a JSON escape such as `\u0025` can produce any variable.
+ * Matches metadata variables, whose argument can hide another variable. Envoy decodes the JSON argument of
+ * `%UPSTREAM_METADATA(["a", "b"])%` before parsing the format string, even between `%%` escapes. A JSON escape such as
+ * `\u0025` (`%`) can therefore start any variable.
  */
 const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
 

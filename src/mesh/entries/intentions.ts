@@ -118,8 +118,9 @@ function upperMethods(permission: IntentionPermission | null): IntentionPermissi
 /**
  * Returns an intention's precedence. Exact names outrank wildcards, and the destination matters more than the source.
  *
- * Consul's four numbers leave room for only one more, so several forms of source share a number. Among equal numbers, a
- * service outranks a namespace wildcard, which outranks `*`.
+ * Consul uses the values 5, 6, 8 and 9, which leaves only 7 for namespace wildcards, so different kinds of source can
+ * have the same precedence. Such ties are broken by source: a service outranks a namespace wildcard, which outranks
+ * `*`.
  */
 export function intentionPrecedence(source: string, destination: string): number {
   if (destination === '*') return isWildcardName(source) ? 5 : 6

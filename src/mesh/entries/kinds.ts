@@ -20,8 +20,8 @@ import { serviceResolver } from './resolver.ts'
 import { serviceRouter, serviceSplitter } from './routes.ts'
 
 /**
- * Bulk writes apply entries in the order of these keys. The defaults kinds come first, because routes are rejected
- * until a defaults entry sets an L7 protocol.
+ * The definition of each config entry kind. Bulk writes apply entries in the order of these keys. proxy-defaults and
+ * service-defaults come early, because routes are rejected until a defaults entry sets an L7 protocol.
  */
 export const ENTRY_KINDS: { readonly [K in ConfigEntryKind]: EntryKind<EntryOf<K>> } = {
   'proxy-defaults': proxyDefaults,

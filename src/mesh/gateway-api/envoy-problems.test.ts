@@ -1,5 +1,5 @@
 /**
- * Tests that Gateway API records with a value that Envoy would reject are refused with the name of the field.
+ * Tests that validation reports the field of any Gateway API value that Envoy would reject.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * Finds values in Gateway API records that Envoy would reject. Routes of many owners share one RouteConfiguration, so
- * one such value would stop the updates of all of them.
+ * Finds values in Gateway API records that Envoy would reject. Routes from many tenants share one RouteConfiguration,
+ * so a single invalid value would block updates to all of those routes.
  */
 import {
   type GatewayBackendTls,
@@ -38,13 +38,24 @@ import {
 } from '../entries/field-checks.ts'
 import { disclosureProblem } from '../entries/format-string.ts'
 
-/** A rule's and a backend's filter together stay below Envoy's limit of 1000 added headers. */
+/**
+ * Maximum number of headers that one filter adds. It keeps a rule's filter plus a backend's filter below Envoy's limit
+ * of 1000.
+ */
 const MAX_ADDED_HEADERS = 256
-/** The Gateway API's limit. It also bounds the regexes that are derived from paths and origins. */
+/**
+ * Maximum length of a text field, as in the Gateway API. The limit also bounds the regexes that are derived from paths
+ * and origins.
+ */
 const MAX_TEXT_BYTES = 1024
-/** Envoy's longest backoff is twenty times the configured one, and must be a valid duration too. */
+/**
+ * Maximum retry backoff. Envoy's longest backoff is twenty times the configured value, and that product must still be a
+ * valid duration.
+ */
 const MAX_BACKOFF_MS = MAX_DURATION_MS / 100
-/** Bounds the Envoy configuration of one route, which repeats a rule's filters many times. */
+/**
+ * Size limit for one route's Envoy configuration, in which filters are repeated for each hostname, match and backend.
+ */
 const MAX_EXPANDED_BYTES = 16 * 1024 * 1024
 const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
 
@@ -54,7 +65,7 @@ export function kubernetesRouteEnvoyProblem(route: KubernetesRoute): string | un
   return problem
 }
 
-/** Returns the first reason why Envoy would reject a gateway, or undefined. It never quotes a key. */
+/** Returns the first reason why Envoy would reject a gateway, or undefined. The reason never includes a private key. */
 export function kubernetesGatewayEnvoyProblem(gateway: KubernetesGateway): string | undefined {
   const [problem] = gatewayProblems(gateway)
   return problem
@@ -72,7 +83,10 @@ const hostProblem = (host: string, wildcard = false): string | undefined =>
 const caProblem = (pem: string): string | undefined =>
   pem === '' || hasOnlyCertificates(pem) ? undefined : 'is not a list of X.509 certificates in PEM'
 
-/** Envoy parses every PEM block of a CA bundle, and would enforce a revocation list in it. */
+/**
+ * Whether a CA bundle contains only certificates. Envoy parses every PEM block, so it would enforce a CRL in the
+ * bundle.
+ */
 function hasOnlyCertificates(pem: string): boolean {
   const { length } = certificatesOf(pem)
   return length > 0 && length === pem.split('-----BEGIN ').length - 1
@@ -97,7 +111,8 @@ function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: Kubern
 
 /** Estimates the size of a rule in one virtual host: in the worst case, an Envoy route per match and backend. */
 function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
-  // The controller and the servers must get the same size, although an empty list can become null on the way.
+  // Count an empty list as null. An empty list can become null in transit, and the controller and the servers must
+  // compute the same size.
   const counted = (key: string, each: unknown) =>
     key === 'TLS' ? undefined : Array.isArray(each) && each.length === 0 ? null : each
   const sizeOf = (value: unknown) => JSON.stringify(value, counted).length
@@ -113,7 +128,7 @@ export const bytesPerHost = ({ Rules }: Pick<KubernetesRoute, 'Rules'>): number 
 function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
   const bytes = (Hostnames?.length || 1) * bytesPerHost({ Rules })
   if (bytes > MAX_EXPANDED_BYTES) {
-    yield `Rules take ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
+    yield `Rules expand to ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
   }
   for (const [at, host] of items('Hostnames', Hostnames)) yield* field(at, required(host), hostProblem(host, true))
   for (const [name, rule] of items('Rules', Rules)) {

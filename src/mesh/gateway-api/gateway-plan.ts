@@ -25,17 +25,22 @@ export interface KubernetesGatewayInputs extends UpstreamContext {
   readonly resolve: TargetResolver
 }
 
-/** Whether a record, and not the `api-gateway` entry, configures the gateways that are registered as `service`. */
+/**
+ * Whether the gateway `service` is configured from its KubernetesGateway record rather than from an `api-gateway`
+ * config entry.
+ */
 export function isServedFromRecord(
   { Service, Listeners }: KubernetesGateway,
   service: string,
   entries: EntrySource,
   datacenter: string,
 ): boolean {
-  // The store ignores case, but an ACL rule for "EDGE" grants nothing on "edge", so it must not reveal those keys.
+  // Require an exact match. Store lookups ignore case but ACLs do not, so a gateway registered as "EDGE" must not
+  // receive the private keys of "edge".
   if (service !== Service) return false
   const entry = entries.get('api-gateway', service)
-  // An operator or another cluster can take over with an entry, but no entry can ask for client certificates.
+  // A config entry written by an operator or another cluster overrides the record. The exception is a record that
+  // verifies client certificates, which a config entry cannot express.
   return !entry || repeatsRecord(entry, datacenter) || (Listeners ?? []).some(({ ClientCAs }) => ClientCAs !== '')
 }
 
@@ -48,7 +53,7 @@ const hostnameOf = ({ Hostname }: KubernetesListener): string => Hostname.toLowe
 
 class Planner {
   readonly #inputs: KubernetesGatewayInputs
-  /** By listener name, from the oldest route to the newest. */
+  /** The routes attached to each listener, oldest first, keyed by listener name. */
   readonly #records = new Map<string, Set<KubernetesRoute>>()
   readonly #foreign: ReadonlyMap<string, BoundListener>
   readonly #certificates: ReadonlySet<string>
@@ -65,7 +70,7 @@ class Planner {
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
     const { kept, omitted } = fittingRoutes(gateway, routes)
     if (omitted.length > 0) {
-      const limit = `routes that take more than ${MAX_GATEWAY_BYTES} bytes in Envoy`
+      const limit = `routes beyond the gateway's limit of ${MAX_GATEWAY_BYTES} bytes of Envoy configuration`
       this.#unsupported.push(`${limit}: ${omitted.length} are left out, starting with ${omitted[0]?.ID}`)
     }
     for (const route of kept.toSorted(byRouteAge)) {
@@ -88,7 +93,7 @@ class Planner {
       return opened ? [{ ...opened, Name: `${Protocol}:${Address}:${Port}`, Address, Port, Protocol }] : []
     })
     if (this.#budget.left < 0) {
-      const limit = `more than ${MAX_INHERITED_ROUTES} matches that hostnames inherit from less specific hostnames`
+      const limit = `more than ${MAX_INHERITED_ROUTES} route matches inherited from wildcard hostnames`
       this.#unsupported.push(`${limit}: some hostnames get only their own routes`)
     }
     const rules = [...this.#entryRoutes.values()].flatMap((route) => [...route.rules])
@@ -102,7 +107,7 @@ class Planner {
     }
   }
 
-  /** The oldest route gets all connections. A listener without a route is not opened. */
+  /** Configures a TCP listener. The oldest route gets all connections. A listener without a route is not opened. */
   #tcpPort(listener: KubernetesListener): Opened | undefined {
     const TLS = this.#tlsOf([listener])
     if (TLS.Enabled && TLS.Certificates.length === 0) return undefined
@@ -123,7 +128,9 @@ class Planner {
     const TLS = this.#tlsOf(together)
     if (!TLS.Enabled) return { TLS, Hosts: servers.flatMap(({ Hosts }) => Hosts) }
     if (TLS.Certificates.length === 0) return undefined
-    // A client without a matching SNI, such as a load balancer, reaches every listener that has the same demands on it.
+    // A client without a matching SNI, such as a load balancer, gets the port's default TLS settings. It may reach only
+    // listeners with those same settings (certificates aside); requests for other listeners are rejected as
+    // misdirected.
     const demandsOf = ({ Certificates, ...demands }: IngressTls) => JSON.stringify([Certificates.length > 0, demands])
     const Hosts = servers.flatMap((server) =>
       demandsOf(server.TLS) === demandsOf(TLS)
@@ -138,7 +145,7 @@ class Planner {
     return { TLS, Hosts, Servers }
   }
 
-  /** Serves the certificates of all listeners, with the other settings of the first. */
+  /** Merges TLS settings: the certificates come from all listeners, and everything else from the first listener. */
   #tlsOf(listeners: readonly KubernetesListener[]): IngressTls {
     const { Protocol, MinVersion, MaxVersion, ClientCAs, AllowsInsecureClients } = listeners[0]!
     const named = new Set(listeners.flatMap(({ Certificates }) => Certificates ?? []))
@@ -177,7 +184,7 @@ class Planner {
     return route
   }
 
-  /** @returns the ID of the upstream for a service in a config entry */
+  /** Adds an upstream query for a service that a config entry routes to, and returns the upstream ID. */
   #query(service: string): string {
     this.#queries.set(service, backendUpstreamQuery(this.#inputs, service, service))
     return service

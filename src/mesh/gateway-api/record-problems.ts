@@ -1,6 +1,6 @@
 /**
- * The limits and the validation of KubernetesGateway and KubernetesRoute records. The servers reject a record with a
- * problem, and the controller uses the same rules to keep one object from failing the write of others.
+ * The limits and the validation of KubernetesGateway and KubernetesRoute records. The servers reject invalid records.
+ * The controller runs the same checks first, so that one invalid object does not fail a whole batch of writes.
  */
 import { encode, type GatewayTarget, KubernetesGateway, KubernetesRoute } from '#codec'
 import { isNamespaceName } from '../namespaces.ts'
@@ -16,7 +16,7 @@ export const GATEWAY_API_LIMITS = {
   routeBytes: 128 * 1024,
   gateways: 1_000,
   routes: 20_000,
-  /** So that one tenant cannot use up the records of the datacenter. */
+  /** Per-namespace quotas, so that one tenant cannot exhaust the datacenter's limits. */
   gatewaysPerNamespace: 250,
   routesPerNamespace: 5_000,
   /** Characters in an ID or a service name. */
@@ -45,7 +45,10 @@ export function gatewayApiKeyProblem(field: string, name: string): string | unde
   return /[\p{Cc}\p{Cs}]/u.test(name) ? `${field} contains a control character` : undefined
 }
 
-/** `?` starts the port, host or datacenter of an upstream ID. */
+/**
+ * Checks a service name. `?` is rejected because upstream IDs use it as the separator before a port, host or
+ * datacenter.
+ */
 const serviceProblem = (field: string, name: string): string | undefined =>
   gatewayApiKeyProblem(field, name) ?? (/[?*]/.test(name) ? `${field} ${quoted(name)} contains "?" or "*"` : undefined)
 

@@ -8,7 +8,10 @@ import { hostnameCovers } from '../entries/bind-api-gateways.ts'
 import { bytesPerHost } from './envoy-problems.ts'
 import { byRouteAge } from './route-table.ts'
 
-/** The limit for all routes of a gateway. It is enough for tens of thousands of ordinary matches. */
+/**
+ * Size limit for the Envoy configuration of all of a gateway's routes. It is enough for tens of thousands of ordinary
+ * matches.
+ */
 export const MAX_GATEWAY_BYTES = 32 * 1024 * 1024
 
 const sizes = new IdentityMemo<number>()
@@ -16,7 +19,7 @@ const sizes = new IdentityMemo<number>()
 /** Estimates the size of a route in one virtual host. */
 export const sizeOfRoute = (route: KubernetesRoute): number => sizes.get([route], () => bytesPerHost(route))
 
-/** The fields of a KubernetesGateway that decide how often a route is repeated. */
+/** The fields of a KubernetesGateway that determine how many virtual hosts contain a copy of a route. */
 export interface GatewayHostnames {
   readonly Service: string
   readonly Listeners: readonly Pick<KubernetesListener, 'Name' | 'Hostname'>[] | null
@@ -34,8 +37,9 @@ export function routeSizesIn({ Service, Listeners }: GatewayHostnames): (route: 
 }
 
 /**
- * Returns the routes that fit into a gateway. The namespaces that need least come first, so that a tenant displaces only
- * its own routes and those of larger tenants. In a namespace, the oldest routes come first.
+ * Splits routes into those that fit within the gateway's size limit and those that are omitted. Namespaces are admitted
+ * in order of total size, smallest first, so a tenant can never displace a smaller tenant's routes. Within a namespace,
+ * the oldest routes are admitted first.
  */
 export function fittingRoutes(
   gateway: GatewayHostnames,

@@ -7,15 +7,17 @@ import type { GatewayBackendTls, GatewayFilters, GatewayRouteMatch, GatewayRule 
 export interface RouteTable {
   /** The first route that matches wins. A request that matches none gets status 404. */
   readonly Routes: readonly TableRoute[]
-  /** The port of a redirect that has neither a port nor a scheme; 0 keeps the port of the Host header. */
+  /** The port to redirect to if a redirect filter sets neither a port nor a scheme. 0 keeps the Host header's port. */
   readonly Port: number
-  /** Whether clients use TLS, which makes 443 the port that a redirect omits. */
+  /** Whether clients connect with TLS. If so, 443 is the default port and is omitted from redirect URLs. */
   readonly IsTls: boolean
-  /** Whether a request has no timeout unless its rule or its backend's resolver sets one. */
+  /**
+   * Disables the default request timeout. A timeout set by the rule or by the backend's service-resolver still applies.
+   */
   readonly Untimed: boolean
 }
 
-/** One match of a rule. */
+/** A route table entry: one match of a Gateway API rule, with the rule's filters and backends. */
 export interface TableRoute extends Pick<GatewayRule, 'RequestTimeoutMs' | 'BackendTimeoutMs' | 'Retry'> {
   /** The `ID` of the KubernetesRoute, and the index of the rule in it. */
   readonly Route: string
@@ -23,16 +25,16 @@ export interface TableRoute extends Pick<GatewayRule, 'RequestTimeoutMs' | 'Back
   readonly IsGrpc: boolean
   readonly Match: GatewayRouteMatch
   readonly Filters: TableFilters
-  /** The backends that have a weight. */
+  /** The backends whose weight is above 0. */
   readonly Backends: readonly TableBackend[]
 }
 
-/** The filters of a rule or a backend, with the valid mirrors. */
+/** The filters of a rule or a backend. Mirrors with an invalid target are omitted. */
 export interface TableFilters extends Omit<GatewayFilters, 'Mirrors'> {
   readonly Mirrors: readonly (TableTarget & { readonly Percent: number })[]
 }
 
-/** Where requests or connections go. */
+/** The destination of a backend or of a request mirror. */
 export interface TableTarget {
   /** The `ID` of an upstream; empty for an invalid backend, whose share of the traffic fails. */
   readonly Upstream: string

@@ -1,8 +1,8 @@
 /**
  * Compiles HTTPRoutes and GRPCRoutes into a route table: their rules in the Gateway API's order of precedence.
  *
- * A table refers to its backends by upstream ID, so that each backend's splitter and resolver apply. The table takes
- * the place of the backend's router.
+ * A table refers to its backends by upstream ID, so that each backend's splitter and resolver apply. The backend's
+ * service-router does not apply.
  */
 import type { GatewayFilters, GatewayRouteMatch, GatewayTarget, GatewayValueMatch, KubernetesRoute } from '#codec'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
@@ -33,10 +33,10 @@ export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
   compareText(a.CreatedAt, b.CreatedAt) || compareText(`${a.Namespace}/${a.Name}`, `${b.Namespace}/${b.Name}`)
 
 /**
- * Compiles the rules of routes, which may be in any order. Hostnames and parents are the caller's concern. Each rule of
- * a TCPRoute becomes a route that matches everything.
+ * Compiles Gateway API routes, given in any order, into route table entries sorted by precedence. Does not filter by
+ * hostname or parent. Each rule of a TCPRoute becomes a route that matches everything.
  *
- * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS`, as only gateways do
+ * @param options.originatesTls - whether the proxy applies a backend's `TLS` and `InvalidTLS` (true for gateways only)
  */
 export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   records: readonly KubernetesRoute[],
@@ -70,7 +70,7 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   return { routes: routes.sort(byPrecedence), queries: [...queries.values()] }
 }
 
-/** A prefix loses its trailing slashes, and only the first condition on a name counts. */
+/** Strips trailing slashes from a path prefix, and keeps only the first condition on each header or query parameter. */
 function normalized({ Path, Method, Headers, Query }: GatewayRouteMatch): GatewayRouteMatch {
   const isPrefix = Path.Type !== 'exact' && Path.Type !== 'regex'
   return {
@@ -94,8 +94,9 @@ const firstOfEach = (matches: readonly GatewayValueMatch[] | null, keyOf: (name:
 type Ranked = Pick<TableRoute, 'Match' | 'IsGrpc'>
 
 /**
- * The Gateway API leaves the rank of a regex open. It precedes all prefixes, as in an `http-route` entry. In a GRPCRoute
- * it follows the prefixes that name a service, because it may name only a method.
+ * Ranks a path match; lower ranks win. The Gateway API does not define the precedence of a regex. In an HTTPRoute, a
+ * regex ranks above all prefixes, as in an `http-route` entry. In a GRPCRoute, a regex may match on the method alone,
+ * so it ranks below prefixes, which match on the gRPC service.
  */
 function pathRank({ Match: { Path }, IsGrpc }: Ranked): number {
   if (Path.Type === 'exact') return 0
@@ -103,7 +104,10 @@ function pathRank({ Match: { Path }, IsGrpc }: Ranked): number {
   return Path.Value === '/' ? 4 : 2
 }
 
-/** Orders matches from the most to the least specific. A stable sort leaves ties to the older route and earlier rule. */
+/**
+ * Orders matches from the most to the least specific. The sort is stable, so the older route and then the earlier rule
+ * wins a tie.
+ */
 export const byPrecedence = (a: Ranked, b: Ranked): number =>
   pathRank(a) - pathRank(b) ||
   b.Match.Path.Value.length - a.Match.Path.Value.length ||

@@ -11,7 +11,7 @@ import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from '../proxy-config/upstreams.ts'
 import { type RouteTable, type TargetResolver, tableTargets } from './route-table.ts'
 
-/** The state that targets are resolved in. A read transaction fits. */
+/** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
 export interface RouteTargetSource {
   readonly kubernetesServices: { ofService(service: string): readonly KubernetesService[] }
 }
@@ -32,15 +32,18 @@ export const routeTargetResolver =
     return targetQuery(context, target, port, routeProtocolOf(target, routeKind))
   }
 
-/** TLS to the application is opaque to the mesh, like the connections of a TCPRoute. */
+/**
+ * Returns the HTTP version to use with a backend. Returns undefined if the mesh sees only opaque TCP: for a TCPRoute,
+ * or with TLS to the application.
+ */
 const routeProtocolOf = ({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] =>
   TLS || routeKind === 'TCPRoute' ? undefined : routeKind === 'GRPCRoute' ? 'http2' : 'http'
 
 const DEFAULT_PORT: KubernetesServicePort = { Port: 0, Name: '', Protocol: '', Default: true }
 
 /**
- * The record of a headless Service lists the pods' port numbers, so its ports are found by name. Only its main port can
- * be without a name.
+ * Finds the Service port that a backend refers to. Tries the port name first, because a headless Service's record lists
+ * pod ports instead of Service ports. In such a record, only the main port can be unnamed.
  */
 function portOf({ Ports, AnyPort, ClusterIPs }: KubernetesService, { Port, PortName }: GatewayTarget) {
   const main = Ports?.find(({ Default }) => Default)
@@ -51,10 +54,13 @@ function portOf({ Ports, AnyPort, ClusterIPs }: KubernetesService, { Port, PortN
   return !ClusterIPs?.length && main?.Name === '' ? main : undefined
 }
 
-/** Ends the upstream ID of a backend that is not a Kubernetes Service. */
+/** Upstream ID suffix for a backend that has no Kubernetes Service. */
 const NOT_FOUND = '?not-found'
 
-/** The ID lists everything that makes two queries for a service differ, and no other upstream has its prefix. */
+/**
+ * Builds a backend's upstream query. The ID encodes every setting that can differ between two queries for one service,
+ * and its `?route=` prefix prevents collisions with other upstreams.
+ */
 function targetQuery(
   context: UpstreamContext,
   { Service: name, NotFound }: GatewayTarget,
@@ -89,18 +95,19 @@ function backendQuery(context: UpstreamContext, name: string, id: string): Upstr
 }
 
 /**
- * Whether an upstream is a backend that does not exist. Without a Kubernetes Service, a name may still lead to machines
- * or, through a resolver, to other services and datacenters.
+ * Whether an upstream is a backend that does not exist. A missing Kubernetes Service is not proof enough: the name may
+ * still resolve to instances outside Kubernetes or, through a service-resolver, to other services and datacenters.
  */
 export const isMissingBackend = ({ upstream, clusters }: BuiltUpstream): boolean =>
   upstream.ID.endsWith(NOT_FOUND) &&
   clusters.every(({ Targets }) => Targets.every(({ Endpoints, Pending }) => Endpoints.length === 0 && !Pending))
 
 /**
- * Makes a sidecar's upstream follow a route table instead of its discovery chain. The clusters of the table's upstreams
+ * Makes a sidecar's upstream use a route table instead of its discovery chain. The clusters of the table's upstreams
  * must be among the sidecar's `Clusters`.
  *
- * @param built - the upstreams that were built for the table's queries, by ID, except for isMissingBackend()
+ * @param built - the upstreams that were built for the table's queries, by ID, without missing backends (see
+ *   isMissingBackend())
  */
 export function withRouteTable(
   upstream: ResolvedUpstream,
@@ -110,7 +117,8 @@ export function withRouteTable(
   const ids = new Set(Table.Routes.flatMap(tableTargets).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
-    // The built-in sidecar does not receive `Routing`. In every release, it reports this unknown key as unsupported.
+    // The built-in sidecar does not receive `Routing`. Every release of it reports unknown Config keys as unsupported,
+    // so this key makes it report that it cannot apply the routes.
     Config: { ...upstream.Config, gateway_api_routes: [...new Set(Table.Routes.map(({ Route }) => Route))] },
     Routing: { Table, Upstreams: [...ids].flatMap((id) => built.get(id) ?? []) },
   }

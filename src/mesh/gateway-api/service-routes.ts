@@ -1,8 +1,8 @@
 /**
  * Selects the routes whose parent is a Service or ServiceImport, and applies them to the upstreams of a caller's sidecar.
  *
- * A routed upstream keeps its ID, and with it its filter chain, so a change of routes reaches open connections without
- * closing them.
+ * Applying routes changes neither an upstream's ID nor its filter chain, so route changes take effect on open
+ * connections without closing them.
  */
 import { foldCase } from '#base'
 import type { KubernetesRoute, KubernetesService, NodeService, ServiceParent } from '#codec'
@@ -20,13 +20,19 @@ export interface RoutedPort {
   readonly routes: readonly KubernetesRoute[]
 }
 
-/** Returns the Kubernetes namespace of a sidecar's pod. It is empty for a machine, which has no consumer routes. */
+/**
+ * Returns the Kubernetes namespace of a sidecar's pod. Returns an empty string for a sidecar outside Kubernetes, so no
+ * consumer routes (GAMMA) apply to that sidecar.
+ */
 export const callerNamespaceOf = ({ Meta }: Pick<NodeService, 'Meta'>): string => Meta?.[POD_NAMESPACE_META] ?? ''
 
-/** The kinds of config entries that take precedence over the routes of a Service. */
+/** The config entry kinds that override Gateway API routes attached to a Service. */
 export const OVERRIDING_KINDS = ['service-router', 'service-splitter'] as const
 
-/** Returns the kind of the config entry that takes precedence over the routes of a service's Kubernetes Services. */
+/**
+ * Returns the kind of config entry that overrides the service's Gateway API routes, or undefined if the service has no
+ * such entry.
+ */
 export const overridingKind = (entries: Pick<EntrySource, 'get'>, service: string): string | undefined =>
   OVERRIDING_KINDS.find((kind) => entries.get(kind, service) !== undefined)
 
@@ -56,7 +62,7 @@ export function routedPorts(
 const preferred = <T>(items: readonly T[], isPreferred: (item: T) => boolean): readonly T[] =>
   items.some(isPreferred) ? items.filter(isPreferred) : items
 
-/** A routed port, and the function that makes an upstream follow its routes. */
+/** A Service port that has Gateway API routes, with a function that applies those routes to an upstream. */
 export interface PortRouting {
   readonly parent: ServiceParent
   /** Undefined for a ServiceImport. */
@@ -65,10 +71,13 @@ export interface PortRouting {
   apply(built: BuiltUpstream, id: string): BuiltUpstream
 }
 
-/** Returns the routed ports of a service in the local datacenter. */
+/** Looks up a service in the local datacenter and returns its ports that have Gateway API routes. */
 export type RoutingLookup = (service: string) => readonly PortRouting[]
 
-/** Applies routes to an explicit upstream, which calls the Service that has the service's qualified name. */
+/**
+ * Applies Gateway API routes to an explicit upstream. The routes come from the Kubernetes Service whose name and
+ * namespace match the mesh service's qualified name.
+ */
 export function routedExplicitUpstream(
   { name, port, datacenter }: UpstreamQuery,
   built: BuiltUpstream,
@@ -84,8 +93,9 @@ export function routedExplicitUpstream(
 }
 
 /**
- * Applies routes to the implicit upstreams. With flat names, one upstream can stand for several ports and for the
- * Services of several tenants. The routed ClusterIP and port then get an upstream of their own.
+ * Applies Gateway API routes to the implicit upstreams. If service names are not qualified by namespace, several ports
+ * and several tenants' Services can share one upstream. In that case, a ClusterIP and port that have routes are split
+ * off into a separate upstream.
  */
 export function routedImplicitUpstreams(
   inputs: TransparentInputs,
@@ -117,7 +127,8 @@ export function routedImplicitUpstreams(
     }
   }
   if (routedIds.size + split.length === 0) return inputs
-  // The virtual IP of a named port has the same upstream ID as the Service's port.
+  // Match by upstream ID, so that the routes also apply to a named port's virtual IP, which shares the Service port's
+  // ID.
   const upstreams = inputs.upstreams.map((built, index) => {
     const { id } = inputs.routes[index]!
     return routedIds.get(id)?.apply(built, id) ?? built

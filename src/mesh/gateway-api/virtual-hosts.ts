@@ -1,27 +1,31 @@
 /**
  * Assigns the hostnames and routes of a Gateway's HTTP listeners on one port to virtual hosts.
  *
- * A request belongs to the listener with the most specific hostname, even if that listener has no route for it. In the
- * listener, routes with a more specific hostname come first, and the others get the requests that those do not match.
+ * A request belongs to the listener with the most specific hostname, even if that listener has no route for it. Within
+ * a listener, routes with a more specific hostname are tried first, and unmatched requests fall through to routes with
+ * a less specific hostname.
  */
 import { hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { HostRoute, IngressHost } from '../proxy-config/edge-gateway-types.ts'
 import { byPrecedence } from './route-table.ts'
 
-/** The hostname of a listener or route that has none. */
+/** The wildcard hostname used for a listener or route that specifies no hostname. */
 export const ANY_HOST = '*'
 
 /** A route that is attached to a listener. */
 export interface AttachedRoute {
   readonly hostnames: readonly string[]
   readonly routes: readonly HostRoute[]
-  /** Whether its hosts must reject all requests, because it demands a check that gateways do not implement. */
+  /**
+   * Whether all requests for the route's hostnames must be rejected, because the route requires JWT verification, which
+   * gateways do not implement.
+   */
   readonly closesHosts: boolean
-  /** Its estimated size in one virtual host. */
+  /** The route's estimated size in one virtual host. */
   readonly bytes?: number
 }
 
-/** Returns the hostnames that cover a hostname, from itself to the least specific. */
+/** Returns the patterns that match a hostname, most specific first: `a.b.c`, `*.b.c`, `*.c`, `*`. */
 function coveringNames(hostname: string): readonly string[] {
   const labels = hostname.split('.')
   const wildcards = labels.slice(1).map((_, index) => `*.${labels.slice(index + 1).join('.')}`)
@@ -29,14 +33,14 @@ function coveringNames(hostname: string): readonly string[] {
 }
 
 /**
- * Limits the routes that the virtual hosts of one gateway inherit from less specific hostnames. Their number is the
- * product of two inputs.
+ * Limits the routes that the virtual hosts of one gateway inherit from less specific hostnames. Without a limit, the
+ * count would grow as hostnames times wildcard routes.
  */
 export const MAX_INHERITED_ROUTES = 20_000
-/** Large matches count as several. */
+/** For MAX_INHERITED_ROUTES, a large route is counted as one match per this many bytes. */
 const BYTES_PER_MATCH = 1024
 
-/** The number of routes that a gateway's virtual hosts may still inherit; negative once one was left out. */
+/** The number of routes that a gateway's virtual hosts may still inherit; negative if the limit was exceeded. */
 export interface InheritanceBudget {
   left: number
 }
@@ -49,7 +53,7 @@ const hostOf = (Name: string, Domains: readonly string[], Routes: readonly HostR
 /**
  * Returns the virtual hosts of one listener.
  *
- * @param attached - from the oldest to the newest
+ * @param attached - the listener's routes, oldest first
  * @param ofPort - the hostnames of all listeners on the port
  */
 export function virtualHosts(
@@ -90,10 +94,15 @@ export function virtualHosts(
 const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: HostRoute): boolean =>
   Path.Type === 'prefix' && Path.Value === '/' && Method === '' && !Headers?.length && !Query?.length
 
-/** Beyond this many listeners on a port, each would list too many others, and an unknown host gets 421 too. */
+/**
+ * Each listener lists the hostnames of the port's other listeners in order to return 421 for them. Above this many
+ * listeners, `*` replaces the list, so unknown hosts get 421 too.
+ */
 const MAX_LISTED_LISTENERS = 64
 
-/** Returns the virtual host for requests that belong to another listener than the one that the SNI has selected. */
+/**
+ * Returns the virtual host that responds with 421 when a request's Host header and its SNI select different listeners.
+ */
 export function misdirectedHosts(own: string, ofPort: ReadonlySet<string>): readonly IngressHost[] {
   const others = [...ofPort].filter((other) => other !== own)
   const domains =

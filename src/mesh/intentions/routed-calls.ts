@@ -1,14 +1,14 @@
 /**
- * Infers the intentions that a call needs besides the one for the service that answered it.
+ * Infers which additional intentions an observed call needs because of routing rules.
  *
- * Proxies report the service that answered. A transparent proxy, however, has a route only to the services that
- * intentions allow it to call, so it also needs an intention for the service that the application dialed. And the next
- * call may end at another target of the same split or failover.
+ * Proxies report only the service that finally handled a call. The caller also needs intentions for:
+ * - the service that the application dialed, because a transparent proxy has routes only to services that it may call;
+ * - the other targets of the same split or failover, because the next call may go to any of them.
  */
 import { DEFAULT_NAMESPACE, foldCase, splitQualifiedName } from '#base'
 import type { ConfigEntry, KubernetesRoute } from '#codec'
 
-/** A service in one datacenter. */
+/** A calling service and its datacenter. */
 export interface Caller {
   readonly name: string
   readonly datacenter: string
@@ -20,7 +20,10 @@ export interface DatacenterRoutes {
   readonly routes: readonly KubernetesRoute[]
 }
 
-/** A service that a caller may have dialed, or at which its next call may end. */
+/**
+ * A service involved in routing an observed call: either a service that the caller may have dialed, or an alternative
+ * target of a split or failover.
+ */
 export interface RelatedService {
   readonly name: string
   readonly reason: 'dialed' | 'alternative'
@@ -29,12 +32,17 @@ export interface RelatedService {
 interface Link {
   readonly from: string
   readonly to: string
-  /** Whether only matching requests take the link. Otherwise weights or health decide, so any call can take it. */
+  /**
+   * True if only requests that match a route use the link. False for splits, redirects and failover, which any call can
+   * use.
+   */
   readonly isConditional: boolean
   readonly appliesTo?: (caller: Caller) => boolean
 }
 
-/** Starts the name of a node that stands for a rule of a route. No service name contains it. */
+/**
+ * Name prefix for graph nodes that represent a route's rule instead of a service. It cannot occur in a service name.
+ */
 const RULE_PREFIX = '\0'
 
 function entryLinks(entry: ConfigEntry): Link[] {
@@ -66,7 +74,7 @@ function forwardedName(entry: ConfigEntry): string[] {
   return forwardsAll ? [own] : []
 }
 
-/** A flat name does not show the caller's namespace, so any consumer route may apply to it. */
+/** Whether a caller may be in the namespace of a consumer route. An unqualified name could be in any namespace. */
 const mayBeIn = (name: string, namespace: string): boolean =>
   namespace === '' || [DEFAULT_NAMESPACE, namespace].includes(splitQualifiedName(name).namespace)
 
@@ -92,7 +100,7 @@ function routeLinks({ ID, Services, Gateways, Rules }: KubernetesRoute, datacent
   })
 }
 
-/** Returns the names that can be reached from `start`, including those, by their case-folded form. */
+/** Returns the names in `start` and all names reachable from them, keyed by case-folded name. */
 function closure(start: Iterable<string>, next: (key: string) => readonly string[]): Map<string, string> {
   const found = new Map([...start].map((name) => [foldCase(name), name]))
   for (const key of found.keys())
@@ -101,8 +109,8 @@ function closure(start: Iterable<string>, next: (key: string) => readonly string
 }
 
 /**
- * Returns a function that lists the other services that a caller of `callee` needs to be allowed to call. A service that
- * has both reasons is listed twice.
+ * Returns a function that lists the additional services for which a caller of `callee` needs an intention. A service
+ * that is both `dialed` and an `alternative` is listed twice.
  */
 export function relatedServicesLookup(
   entries: readonly ConfigEntry[],

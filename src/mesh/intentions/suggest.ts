@@ -25,11 +25,11 @@ export interface SuggestionInputs {
   /** The intentions, routers, splitters and resolvers. */
   readonly entries: readonly ConfigEntry[]
   readonly routes: readonly DatacenterRoutes[]
-  /** Whether to leave out the calls that routing rules imply. */
+  /** Whether to suggest intentions only for observed calls, and not for calls inferred from routing rules. */
   readonly observedOnly: boolean
 }
 
-/** A call that was observed, or that routing rules imply. */
+/** A service-to-service call that was observed in traffic or inferred from routing rules. */
 export interface NeededCall {
   readonly caller: Caller
   readonly destination: string
@@ -40,7 +40,7 @@ export interface NeededCall {
   readonly observed: string
 }
 
-/** A source to add to an entry, or to replace the one with the same name and datacenter. */
+/** A source to add to a service-intentions entry. It replaces any existing source with the same name and datacenter. */
 export interface SuggestedSource {
   readonly source: SourceIntention
   readonly call: NeededCall
@@ -59,11 +59,17 @@ export interface IntentionSuggestion {
   readonly entries: readonly SuggestedEntry[]
   /** Observed calls that get no suggestion, because they were denied or are denied now. */
   readonly denied: readonly NeededCall[]
-  /** Calls whose JWT requirement changes, because that requirement belongs to a whole entry. */
+  /**
+   * Calls whose JWT requirement would change. The requirement is set per config entry, and a suggested source can put
+   * the call under a different entry.
+   */
   readonly jwtChanges: readonly NeededCall[]
-  /** Calls that only a datacenter's default allows. Their sources also apply where the default is deny. */
+  /**
+   * Calls that currently rely on a default-allow policy. The suggested intentions would also allow these calls in
+   * datacenters whose default is deny.
+   */
   readonly widened: readonly NeededCall[]
-  /** The intentions that deny nothing, and that none of the calls needs. */
+  /** Allow-only intentions that no observed or inferred call uses. */
   readonly unused: readonly Intention[]
   /** The intentions that allow `*` to call `*`. */
   readonly allowAll: readonly Intention[]
@@ -77,14 +83,20 @@ const allowsAll = ({ SourceName, SourcePeer, DestinationName, Action }: Intentio
 const permissionsOf = (intention: Intention | undefined) =>
   (intention?.Permissions ?? []).filter((each) => each !== null)
 
-/** Deleting an intention that denies something could grant access, so it never counts as unused. */
+/**
+ * Whether an intention contains no deny. Only such intentions are reported as unused, because deleting a deny could
+ * grant access.
+ */
 const onlyGrants = (intention: Intention): boolean =>
   [intention, ...permissionsOf(intention)].every(({ Action }) => Action !== 'deny')
 
 const matchesAnyRequest = ({ HTTP }: IntentionPermission): boolean =>
   HTTP === null || (HTTP.PathPrefix === '/' && !HTTP.Header?.length && !HTTP.Methods?.length)
 
-/** The caller also counts a denied call, as a request or as a connection. */
+/**
+ * Whether all of an edge's traffic was denied. `Requests` and `Connections` include denied calls, because the caller's
+ * proxy counts them too.
+ */
 const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections }: TrafficFigures): boolean =>
   Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections === 0)
 
@@ -94,7 +106,7 @@ const keyOf = ({ caller, destination, datacenter }: NeededCall): string =>
 const distinct = (calls: readonly NeededCall[]): NeededCall[] =>
   [...Map.groupBy(calls, keyOf)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
 
-/** The stored intentions, and what they decide now and after the switch to default-deny. */
+/** Evaluates calls against the stored intentions and each datacenter's default policy. */
 class Policy {
   readonly entries: ReadonlyMap<string, ServiceIntentions>
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
@@ -126,7 +138,10 @@ class Policy {
     return known?.DefaultIntentionPolicy !== 'deny'
   }
 
-  /** Whether a source for this allowed call would replace the default, which is deny in another datacenter. */
+  /**
+   * Whether the call relies on the default policy while some datacenter defaults to deny. A suggested intention would
+   * override that deny.
+   */
   overridesDefaultDeny(current: Intention | undefined): boolean {
     const usesDefault = current === undefined || permissionsOf(current).length > 0
     return usesDefault && this.#datacenters.some(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'deny')
@@ -138,7 +153,9 @@ class Policy {
   }
 }
 
-/** Whether a source for all datacenters would lift a restriction of the caller in another one. */
+/**
+ * Whether an intention without a source datacenter would lift a restriction on the same caller in another datacenter.
+ */
 function differsElsewhere(call: NeededCall, current: Intention | undefined, policy: Policy): boolean {
   const datacenters = new Set(['', ...policy.matching(call).map(({ SourceDatacenter }) => SourceDatacenter)])
   return [...datacenters].some((datacenter) => {
@@ -156,12 +173,16 @@ function descriptionOf({ reason, observed, destination }: NeededCall): string {
     : `Inferred: ${destination} shares a split or failover with ${observed}`
 }
 
-/** Returns the source that an allowed call needs, or undefined if the intention that allows it now is enough. */
+/**
+ * Returns the intention source to suggest for a call, or undefined if the current intention is enough under
+ * default-deny.
+ */
 function sourceFor(call: NeededCall, current: Intention | undefined, policy: Policy): SourceIntention | undefined {
   const { name: Name, datacenter } = call.caller
   const permissions = permissionsOf(current)
   if (current !== undefined && !allowsAll(current)) {
-    // The default policy decides on a request that matches no permission. A dialed service never sees the request.
+    // Requests that match no L7 permission rely on the default policy, so they will need a catch-all permission. A
+    // service that is only dialed needs none, because the requests are routed elsewhere.
     const needsDefault = permissions.length > 0 && !permissions.some(matchesAnyRequest) && policy.allowsByDefault(call)
     if (!needsDefault || call.reason === 'dialed') return undefined
   }
@@ -204,7 +225,7 @@ function observedCall({ Source, SourceDatacenter, Destination, DestinationDatace
 /** Compares observed traffic with the stored intentions. */
 export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion {
   const policy = new Policy(inputs)
-  // A proxy names its peers, and a name with `*` would become a wildcard.
+  // Skip names that contain `*`. The names come from proxy reports, and must not produce wildcard intentions.
   const edges = inputs.edges.filter(({ Source, Destination }) =>
     [Source, Destination].every((name) => name !== '' && !name.includes('*')),
   )
@@ -222,7 +243,8 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
       return { ...call, destination: name, reason, datacenter }
     }),
   )
-  // A service can have both reasons. An alternative needs more, because it receives the requests.
+  // If a service is both `dialed` and an `alternative`, keep `alternative`: the service then receives requests, so it
+  // may need L7 permissions too.
   implied.sort((a, b) => Number(a.reason === 'dialed') - Number(b.reason === 'dialed'))
   const inferred = distinct(implied).filter((call) => !seen.has(pairOf(call)) && policy.now(call).allowed)
 
@@ -237,7 +259,8 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
     if (source === undefined) continue
     suggested.push({ source, call })
     if (policy.overridesDefaultDeny(intention)) widened.push(call)
-    // A dialed service's own requirement does not affect a routed call, but a lost one would open that service.
+    // Report calls that gain or lose a JWT requirement. For a service that is only dialed, a gain is harmless because
+    // the call is routed elsewhere, but a loss would expose that service.
     const gained = call.reason !== 'dialed' && policy.entries.get(foldCase(call.destination))?.JWT
     if (gained || intention?.JWT) jwtChanges.push(call)
   }

@@ -1,6 +1,6 @@
 /**
- * The names, limits and validation of exports. The same rules apply to the records of this datacenter's controller and
- * to those of other datacenters, whose text ends up in DNS answers and Kubernetes objects.
+ * Naming, limits and validation of ServiceExports. Exports received from other datacenters are validated like local
+ * exports, because their contents end up in DNS answers and Kubernetes objects.
  */
 import { hash } from 'node:crypto'
 import { ipToBytes } from '#base'
@@ -8,7 +8,10 @@ import { type ExportedPort, type ExportedSlice, encode, ServiceExport } from '#c
 import { isPortName as isLabel } from '../named-ports.ts'
 import { upstreamId } from '../names.ts'
 
-/** The DNS domain of imports. It cannot be a datacenter's name, so it also marks the virtual IPs of imports. */
+/**
+ * The DNS domain of ServiceImports. No datacenter can have this name, so it also serves as the datacenter in the keys
+ * of ServiceImport virtual IPs.
+ */
 export const CLUSTER_SET_DOMAIN = 'clusterset.local'
 
 /** The limits on the exports of one datacenter. */
@@ -47,10 +50,13 @@ export const exportIdOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' 
 /** Whether a string is the `namespace/name` of a Service. */
 export const isExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
 
-/** Returns the name under which the virtual IP of a mesh service's import is stored. */
+/** Returns the storage key for the virtual IP of a service's ServiceImport. */
 export const clusterSetAddressName = (service: string): string => upstreamId(service, CLUSTER_SET_DOMAIN, '')
 
-/** Returns a datacenter's name as a DNS label. The digest keeps `a_b` apart from `a-b`. */
+/**
+ * Converts a datacenter name to a DNS label. A name that must be changed gets a hash suffix, so that `a_b` and `a-b` do
+ * not collide.
+ */
 export function clusterIdOf(datacenter: string): string {
   if (isLabel(datacenter)) return datacenter
   const readable = datacenter.replace(/[^a-z0-9]+/g, '-').replace(/^-/, '')
@@ -59,7 +65,7 @@ export function clusterIdOf(datacenter: string): string {
 
 const quoted = (text: string): string => JSON.stringify(text.slice(0, 100))
 
-/** Whether a string is a valid key of a label: a name with an optional DNS prefix. */
+/** Whether a string is a valid Kubernetes label key: a name with an optional DNS prefix. */
 function isQualifiedKey(key: string): boolean {
   const [name = '', prefix, ...rest] = key.split('/').reverse()
   const hasValidPrefix = prefix === undefined || (prefix.length <= 253 && prefix.split('.').every(isLabel))
@@ -71,7 +77,7 @@ export function isEndpointAddress(address: string, family: string): boolean {
   const bytes = address.includes('%') ? undefined : ipToBytes(address)
   if (bytes === undefined || bytes.length !== (family === 'IPv4' ? 4 : 16)) return false
   const [first = 0, second = 0] = bytes
-  // From 224 on, IPv4 has only multicast addresses and the range of the virtual IPs.
+  // Addresses from 224.0.0.0 up are either multicast or in the mesh's virtual IP range.
   if (family === 'IPv4') return first !== 0 && first !== 127 && first < 224 && !(first === 169 && second === 254)
   return first !== 0 && first !== 0xff && !(first === 0xfe && (second & 0xc0) === 0x80)
 }

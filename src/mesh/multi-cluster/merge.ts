@@ -1,6 +1,6 @@
 /**
- * Merges the exports of one Service into its import. Every datacenter runs this on the same input, so all agree without
- * a coordinator.
+ * Merges the ServiceExports of one Service into its ServiceImport. Every datacenter runs this on the same input, so all
+ * agree without a coordinator.
  *
  * Source: KEP-1645, "Constraints and Conflict Resolution".
  */
@@ -22,7 +22,10 @@ const portsText = ({ Ports }: ServiceExport): string =>
     .sort()
     .join()
 
-/** Each reason of the Conflict condition, the property's name, and its value. Undefined conflicts with nothing. */
+/**
+ * The properties on which exports can conflict, as [Conflict condition reason, property name, getter]. An undefined
+ * value never conflicts.
+ */
 const PROPERTIES: readonly (readonly [string, string, (record: ServiceExport) => unknown])[] = [
   ['TypeConflict', 'type', ({ Headless }) => Headless],
   ['PortConflict', 'ports', portsText],
@@ -32,7 +35,8 @@ const PROPERTIES: readonly (readonly [string, string, (record: ServiceExport) =>
   ['TrafficDistributionConflict', 'trafficDistribution', ({ TrafficDistribution }) => TrafficDistribution],
   ['LabelsConflict', 'exportedLabels', ({ Labels }) => entriesText(Labels)],
   ['AnnotationsConflict', 'exportedAnnotations', ({ Annotations }) => entriesText(Annotations)],
-  // The virtual IP reaches pods of both families, so only a headless import depends on them.
+  // IP families can conflict only for a headless import. Other imports have a virtual IP, which reaches both IPv4 and
+  // IPv6 pods.
   ['IPFamilyConflict', 'ipFamilies', (record) => (record.Headless ? record.IPFamilies?.toSorted().join() : undefined)],
 ]
 

@@ -31,7 +31,10 @@ export function apiGatewayListeners(source: EntrySource, name: string): readonly
   return entry ? boundListeners(source, entry) : []
 }
 
-/** Binds routes and certificates to the listeners of an entry, which need not be stored. */
+/**
+ * Binds routes and certificates to the listeners of an `api-gateway` entry. The entry itself does not have to be in
+ * `source`.
+ */
 export function boundListeners(source: EntrySource, entry: ApiGateway): readonly BoundListener[] {
   const bound = bindApiGateway(source, entry)
   return (entry.Listeners ?? []).map((listener, index) => {

@@ -53,7 +53,8 @@ export function buildQueryUpstream(
   // before it receives the cluster with the real ID, and with an empty list of IDs it would accept any identity.
   const service = found?.Service ?? (Pending ? ID : undefined)
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
-  // A pod's sidecar may serve several services, and tells them apart by SNI.
+  // If the results include pods, send the service's SNI instead of the query's. A pod's sidecar may serve several
+  // services, and selects the service by SNI.
   const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META] !== undefined)
   const SNI =
     found && hasPods ? serviceSni(trustDomain, { service: found.Service, subset: '', datacenter: where }) : Name

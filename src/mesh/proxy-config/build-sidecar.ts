@@ -47,7 +47,7 @@ export interface SidecarInputs extends PublicListenerInputs {
   readonly transparent?: TransparentInputs | undefined
 }
 
-/** Inputs to the inbound side of an additional registration. */
+/** Inputs to the inbound config of an additional service, for a sidecar that serves several services. */
 export type AdditionalInputs = Pick<
   SidecarInputs,
   'proxy' | 'defaults' | 'intentions' | 'jwtProviders' | 'serviceProtocol' | 'leaf'
@@ -160,7 +160,10 @@ export function extensionsOf(
   }))
 }
 
-/** Returns the intentions to enforce for one of a sidecar's services, which may depend on the others. */
+/**
+ * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
+ * the sidecar's other services (see headless-intentions.ts).
+ */
 function intentionsOf(own: AdditionalInputs, inputs: SidecarInputs): AdditionalInputs['intentions'] {
   if (!isHeadless(own.proxy)) return own.intentions
   const podService = (each: AdditionalInputs) => ({ ...each, extensions: extensionsOf(each) })
@@ -168,7 +171,10 @@ function intentionsOf(own: AdditionalInputs, inputs: SidecarInputs): AdditionalI
   return headlessIntentions(podService(own), others.map(podService), inputs.defaultAllow)
 }
 
-/** An additional registration is reached at the primary's listener, and shares its proxy mode. */
+/**
+ * Builds the inbound config of the sidecar's additional services. They share the public listener and the proxy mode of
+ * the primary registration.
+ */
 function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: PublicListener): InboundService[] {
   const { datacenter, trustDomain, node, mesh, defaultAllow, additional = [] } = inputs
   const services = additional.map((own) => {

@@ -112,7 +112,10 @@ export function buildChainClusters(
   return frozen({ clusters: [...clusters.values()], addresses, podPorts })
 }
 
-/** Whether an upstream stands for its service as a whole, and so may receive the addresses of all instances. */
+/**
+ * Whether an upstream represents the whole service, rather than one pod, a secondary port or a ServiceImport. Only such
+ * an upstream captures traffic to the instances' addresses.
+ */
 export const isWholeService = ({ port, host, servicePort, clusterSet }: ChainQuery): boolean =>
   !host && !clusterSet && (port === '' || servicePort?.isMain === true)
 

@@ -2,7 +2,7 @@
  * Upstreams for a port of a ServiceImport. The discovery chain has one resolver node, with one target for each
  * datacenter that exports the port.
  *
- * Routers, splitters, redirects and failover policies do not apply, because they could lead to a service or datacenter
+ * Routers, splitters, redirects and failover policies do not apply, because they could route to a service or datacenter
  * that has not been exported. Other datacenters are always reached through mesh gateways, because pod addresses may
  * overlap. A proxy's config therefore needs no query to another datacenter.
  */
@@ -24,9 +24,10 @@ type Exporter = ClusterSetSelection['exporters'][number]
 const LOCAL_DISTRIBUTIONS: ReadonlySet<string> = new Set(['PreferClose', 'PreferSameZone', 'PreferSameNode'])
 
 /**
- * Returns what an upstream needs to call one port of an import; undefined if the import has no such TCP port.
+ * Returns the exporting datacenters and load balancing settings for one port of a ServiceImport; undefined if the
+ * import has no such TCP port.
  *
- * @param identifiesCaller - whether the source address of the proxy's connections is that of a single client
+ * @param identifiesCaller - whether the proxy's source IP identifies a single client, as session affinity requires
  */
 export function clusterSetSelection(
   { Ports, Exporters, TrafficDistribution: distribution, SessionAffinity }: ClusterSetService,
@@ -41,14 +42,19 @@ export function clusterSetSelection(
   return { port, exporters, distribution, hasAffinity: SessionAffinity && identifiesCaller }
 }
 
-/** The part of an upstream's ID that follows the service name. It stays the same while exporters come and go. */
+/**
+ * Returns the upstream ID suffix for a ServiceImport port. The suffix does not depend on which datacenters export the
+ * port.
+ */
 export const clusterSetIdSuffix = ({ port, hasAffinity }: ClusterSetSelection): string =>
   `?clusterset=${port}${hasAffinity ? '?affinity' : ''}`
 
-/** Not a valid port name, so no instance serves it. */
+/**
+ * Placeholder port name for a datacenter that does not export the port. The name is invalid, so it matches no instance.
+ */
 const NOT_EXPORTED = '-'
 
-/** Returns the named port of a datacenter's sidecars that an import's port leads to. */
+/** Returns the name under which the sidecars in an exporting datacenter serve a ServiceImport's port. */
 export const exportedPortName = ({ exporters }: ClusterSetSelection, datacenter: string): string =>
   exporters.find(({ Datacenter }) => Datacenter === datacenter)?.Name ?? NOT_EXPORTED
 
@@ -58,18 +64,21 @@ const POLICIES: readonly ClusterSetPolicy[] = ['balanced', 'local-first', 'stick
 const policyFor = ({ distribution, hasAffinity }: ClusterSetSelection): ClusterSetPolicy =>
   hasAffinity ? 'sticky' : LOCAL_DISTRIBUTIONS.has(distribution) ? 'local-first' : 'balanced'
 
-/** Returns how a resolver node chooses among the exporters of an import; undefined for any other node. */
+/**
+ * Returns the policy for choosing among the datacenters that export a service; undefined if the node is not a
+ * ServiceImport's resolver node.
+ */
 export const clusterSetPolicyOf = ({ Resolver }: DiscoveryGraphNode): ClusterSetPolicy | undefined =>
   POLICIES.find((policy) => Resolver?.Failover?.Policy?.Mode === `${POLICY_PREFIX}${policy}`)
 
 /**
- * The default connect timeout if another exporter can take the call. A call that tries an unreachable datacenter waits
- * this long.
+ * Default connect timeout when several datacenters export the service. A call to an unreachable datacenter waits this
+ * long before failing over.
  */
 const FAILOVER_CONNECT_TIMEOUT_NS = 2_000_000_000
 
 /**
- * Compiles the chain of an import's port.
+ * Compiles the discovery chain for one port of a ServiceImport.
  *
  * @param compile - compiles the chain of the service's default port in this datacenter
  */
@@ -96,13 +105,15 @@ export function clusterSetChain(
     .toSorted((a, b) => isLocal(b) - isLocal(a))
     .map((exporter) => exporterTarget(local, exporter, trustDomain))
     .filter(({ SNI }) => !serverNameProblem(SNI))
-  // A chain needs a target. The local one gets no endpoints unless this datacenter exports the port.
+  // A chain needs at least one target, so fall back to the local target. That target has no endpoints unless this
+  // datacenter exports the port.
   const targets = usable.length > 0 ? usable : [local]
   const [Target = '', ...Targets] = targets.map(({ ID }) => ID)
   const hasOwnTimeout = request.overrideConnectTimeoutNs || source.get('service-resolver', service)?.ConnectTimeout
   const merged: DiscoveryGraphNode = {
     ...node!,
-    // The cluster is named after the node, and not after its first target, so that a new exporter drains no listener.
+    // Name the cluster after this resolver node instead of its first target. Adding an exporter then does not rename
+    // the cluster, which would drain the listener.
     Name: serviceSni(trustDomain, { service, subset: '', datacenter: here }),
     Resolver: {
       ...{ ...resolver, Target, Default: false },

@@ -21,7 +21,7 @@ export interface TargetSources extends EndpointSources {
   readonly isPending?: (target: DiscoveryTarget) => boolean
 }
 
-/** Clusters by resolver node. */
+/** Builds a discovery chain's clusters, keyed by resolver node. */
 export function clustersOf(
   chain: CompiledDiscoveryChain,
   trustDomain: string,
@@ -67,7 +67,8 @@ function clusterOf(
   const ClusterSet = clusterSetPolicyOf(node)
   if (ClusterSet) {
     const Targets = targets.map((target) => {
-      // Envoy would give each priority of a balanced member the member's whole share of the calls.
+      // Disable locality priorities when calls are balanced across exporters. Otherwise Envoy would give each priority
+      // level of an exporter that exporter's full share of the calls.
       const own = ClusterSet === 'balanced' && targets.length > 1 ? { ...target, PrioritizeByLocality: null } : target
       const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
       return { ...resolved, ConnectTimeoutMs, Endpoints: resolved.Endpoints.filter(({ Healthy }) => Healthy) }

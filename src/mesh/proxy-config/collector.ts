@@ -29,5 +29,8 @@ export function telemetryCollectorQuery(context: UpstreamContext): UpstreamQuery
   return { ...question, listener, isOptional: true }
 }
 
-/** Metrics are sent over gRPC, regardless of the protocol in the service's config entries. */
+/**
+ * Returns the collector's upstream with its protocol set to gRPC. Envoy sends metrics over gRPC regardless of the
+ * protocol in the service's config entries.
+ */
 export const telemetryCollectorUpstream = ({ upstream }: BuiltUpstream) => ({ ...upstream, Protocol: 'grpc' })

@@ -45,7 +45,7 @@ export interface IngressConfig {
   readonly Listeners: readonly IngressListenerConfig[]
   /** Certificates that listeners serve instead of the leaf certificate. */
   readonly Certificates: readonly IngressCertificate[]
-  /** The name of the certificate that the gateway presents to applications that it calls with TLS. */
+  /** The name of the client certificate that the gateway presents when it originates TLS to a backend application. */
   readonly ClientCertificate?: string
   /** The upstreams that listeners reference by `ID`. */
   readonly Upstreams: readonly ResolvedUpstream[]
@@ -62,13 +62,19 @@ export interface IngressListenerConfig {
   readonly TLS: IngressTls
   /** Virtual hosts. An L4 listener has a single virtual host for all connections. */
   readonly Hosts: readonly IngressHost[]
-  /** The hostnames that have TLS settings and hosts of their own. A client whose SNI selects none gets the above. */
+  /**
+   * TLS settings and virtual hosts per SNI hostname. If a client's SNI matches none, the listener's `TLS` and `Hosts`
+   * apply.
+   */
   readonly Servers?: readonly IngressServer[]
 }
 
-/** One of several HTTPS listeners of a Gateway that share a port. Without a certificate, it closes its connections. */
+/**
+ * A Gateway HTTPS listener that shares its port with other listeners and is selected by SNI. If the listener has no
+ * certificate, connections to it are closed.
+ */
 export interface IngressServer extends Pick<IngressListenerConfig, 'TLS' | 'Hosts'> {
-  /** It may start with `*.`, and `*` matches any SNI. The most specific hostname wins. */
+  /** The SNI to match. It may start with `*.`, and `*` alone matches any SNI. The most specific hostname wins. */
   readonly Hostname: string
 }
 
@@ -77,7 +83,10 @@ export interface IngressTls extends MeshTlsParams {
   readonly Enabled: boolean
   /** Names of the gateway's certificates. If empty, the leaf certificate is served. */
   readonly Certificates: readonly string[]
-  /** PEM. If set, clients must present a certificate from one of these CAs, unless `AllowsInsecureClients`. */
+  /**
+   * CA certificates as PEM. If set, clients must present a certificate from one of these CAs, unless
+   * `AllowsInsecureClients`.
+   */
   readonly ClientCAs?: string
   readonly AllowsInsecureClients?: boolean
   /** Whether ALPN offers HTTP/2 even if the listener's protocol is `http`. */
@@ -107,7 +116,10 @@ export interface IngressHost {
   readonly IsMisdirected?: boolean
 }
 
-/** A route from a record, or the upstream that was built from one match of an `http-route` entry. */
+/**
+ * A route of a virtual host: either a Gateway API route table entry, or one match of an `http-route` config entry with
+ * its upstream ID.
+ */
 export type HostRoute = TableRoute | (Pick<TableRoute, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
 
 /** The complete configuration of one terminating gateway. */

@@ -41,7 +41,7 @@ export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): 
 
 /**
  * Selects an instance's address: the service address, or the `lan` or `wan` tagged address. `placed` is the service
- * address together with the instance's place.
+ * address together with the instance's locality.
  */
 type AddressKind = 'plain' | 'placed' | 'lan' | 'wan'
 
@@ -119,7 +119,7 @@ function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { 
 }
 
 /**
- * The addresses at which an application may dial a service in the local datacenter, besides the virtual IPs that Hanse
+ * The addresses at which an application may dial a service in the local datacenter. Excludes the virtual IPs that Hanse
  * assigns.
  */
 export interface InstanceAddresses {

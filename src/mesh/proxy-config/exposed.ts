@@ -30,7 +30,8 @@ export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServic
 /** Returns the exposed paths, which are open to any client. */
 export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] {
   const own = proxy.Proxy.Expose.Paths ?? []
-  // The path of a pod's TCP probe is only for servers of earlier releases, so it does not override the defaults.
+  // Paths in the registration override the defaults, unless they all belong to TCP probes. A TCP probe's path is
+  // registered only for compatibility with servers of earlier releases.
   const listeners = podListenersOf(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG])
   const tcpProbes = new Set(listeners.flatMap(({ kind, listenerPort }) => (kind === 'connect' ? [listenerPort] : [])))
   const paths = own.some(({ ListenerPort }) => !tcpProbes.has(ListenerPort)) ? own : (defaults.Expose.Paths ?? [])

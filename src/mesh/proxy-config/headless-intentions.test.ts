@@ -1,5 +1,5 @@
 /**
- * Tests which callers a headless Service admits beside the other services of its pod.
+ * Tests how the intentions of a pod's other services restrict the callers of its headless Service.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * Keeps a headless Service from being a way around the restrictions of the pod's other services. Most StatefulSets have
- * both kinds on one port, and operators write intentions only for the Service with the ClusterIP.
+ * Prevents callers from using a headless Service to bypass the intentions of the pod's other services. Most
+ * StatefulSets have a headless Service and a ClusterIP Service on the same port, and operators write intentions only
+ * for the ClusterIP Service.
  *
  * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
  */
@@ -21,7 +22,7 @@ export interface PodService {
   readonly extensions: readonly ProxyExtension[]
 }
 
-/** The extensions that can refuse a caller. */
+/** The Envoy extensions that can deny a caller. */
 const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
 const ALLOW = Intention.of({ Action: 'allow' })
 const DENY = Intention.of({ Action: 'deny' })
@@ -29,8 +30,9 @@ const DENY = Intention.of({ Action: 'deny' })
 export const isHeadless = (proxy: NodeService): boolean => proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG] === true
 
 /**
- * Returns the intentions that a sidecar enforces for a headless Service. An intention with exactly that destination
- * decides first. Any other caller is denied if a service with a port in common restricts it.
+ * Returns the intentions that a sidecar enforces for a headless Service. An intention whose destination is the headless
+ * Service itself takes precedence. A caller without such an intention is denied if any of the pod's other services on
+ * the same port restricts that caller.
  */
 export function headlessIntentions(
   own: PodService,
@@ -54,8 +56,8 @@ export function headlessIntentions(
     return isRestricted ? DENY : (found ?? byDefault)
   }
 
-  // Precedence cannot express "not restricted, so continue below", so each class of callers gets its final decision.
-  // Broad classes come first, and a narrower one needs an intention only if its decision differs.
+  // A matching intention cannot fall through to one with lower precedence, so compute the final decision for each class
+  // of callers. Start with the broadest class, and add an intention for a narrower class only if its decision differs.
   const all = [...own.intentions, ...exact.flat()].filter(({ SourcePeer }) => SourcePeer === '')
   const names = new Map(['*', ...all.map(({ SourceName }) => SourceName)].map((name) => [foldCase(name), name]))
   const datacenters = new Set(['', ...all.map(({ SourceDatacenter }) => SourceDatacenter)])
@@ -67,7 +69,8 @@ export function headlessIntentions(
   const result = new BySource([])
   for (const SourceName of [...names.values()].sort((a, b) => nameBreadth(b) - nameBreadth(a))) {
     const Precedence = intentionPrecedence(SourceName, DestinationName)
-    // An alias stays marked, so that the end of a migration closes no connections.
+    // Preserve the description that marks a source as an alias, so that removing the alias after a name migration does
+    // not close connections.
     const Description = mainNames.has(foldCase(SourceName)) ? '' : ALIAS_SOURCE_DESCRIPTION
     for (const SourceDatacenter of datacenters) {
       const effect = effectOf(decide(SourceName, SourceDatacenter))
@@ -88,7 +91,7 @@ const isAlias = ({ Description }: Intention): boolean => Description === ALIAS_S
 
 const hasExactDestination = ({ DestinationName }: Intention): boolean => !isWildcardName(DestinationName)
 
-/** An intention with L7 permissions has no action. */
+/** Whether an intention denies the caller, has L7 permissions (its action is then empty), or requires a JWT. */
 const restricts = (intention: Intention | undefined): boolean =>
   intention !== undefined && (intention.Action !== 'allow' || intention.JWT !== null)
 
@@ -112,7 +115,10 @@ class BySource {
     return [...this.#intentions.values()].flat()
   }
 
-  /** A wildcard or an empty datacenter stands for the callers that no narrower intention names. */
+  /**
+   * Returns the intention that applies to a caller. A wildcard `source` or an empty `datacenter` represents the callers
+   * that have no more specific intention.
+   */
   winner(source: string, datacenter: string): Intention | undefined {
     const fitting = coveringNames(source)
       .flatMap((name) => this.#intentions.get(name) ?? [])

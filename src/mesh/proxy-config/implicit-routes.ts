@@ -1,6 +1,7 @@
 /**
  * Expands a service that a transparent proxy may call into one upstream per distinct destination, each with the
- * addresses and ports that lead to it. Only the ports of Kubernetes Services make more than one.
+ * addresses and ports that route to that upstream. A service expands to several upstreams only through the ports of its
+ * Kubernetes Services.
  */
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
@@ -10,7 +11,7 @@ import { clusterSetIdSuffix, clusterSetSelection } from './cluster-set.ts'
 import { isDialable } from './endpoints.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
-/** The named port that an upstream selects, and the settings of the Service port that leads there. */
+/** The named port that an upstream selects, and the settings of the corresponding Kubernetes Service port. */
 type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
 
 /** One implicit upstream, and the traffic that it receives. */
@@ -18,11 +19,11 @@ export interface ImplicitRoute extends PortSelection {
   readonly called: VirtualUpstream
   /** The upstream ID. Routes with the same ID have the same upstream. */
   readonly id: string
-  /** Whether the route receives the traffic to the virtual IPs on every port that no other route lists. */
+  /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */
   readonly isFallback: boolean
-  /** The ports that lead to the upstream on the virtual IPs. */
+  /** The virtual IP ports that route to the upstream. */
   readonly virtualPorts: readonly number[]
-  /** The ClusterIPs that lead to the upstream. Port 0 stands for every port that no other route lists. */
+  /** The ClusterIPs and ports that route to the upstream. Port 0 matches any port without a route of its own. */
   readonly clusterIps: readonly { readonly address: string; readonly port: number }[]
 }
 
@@ -41,7 +42,7 @@ export function explicitServicePort({ Ports }: KubernetesService, port: string):
   return found && { protocol: found.Protocol, isMain: found.Default, hasAffinity: false }
 }
 
-/** Returns the routes of one callable service, named port or pod. The first is the fallback. */
+/** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
 export function implicitRoutes(called: VirtualUpstream, here: string): readonly ImplicitRoute[] {
   type Draft = ImplicitRoute & { virtualPorts: number[]; clusterIps: ImplicitRoute['clusterIps'][number][] }
   const routes = new Map<string, Draft>()
@@ -103,13 +104,15 @@ function selectionOf(
   here: string,
 ): PortSelection {
   if (Host !== '') return { port }
-  // In another datacenter, the mesh gateway chooses the pod, and it cannot see the client's address.
+  // Session affinity works only in the local datacenter. In a remote datacenter the mesh gateway picks the pod, and the
+  // gateway cannot see the client's address.
   return { port, servicePort: { protocol, isMain, hasAffinity: SessionAffinity && Datacenter === here } }
 }
 
 /**
- * The ID names the upstream's filter chain and route configuration. It depends on no address or port number, so that
- * changing those closes no connection. The plain main port has the ID of the service as a whole.
+ * Returns the upstream ID, from which the filter chain and route configuration are named. The ID contains no address or
+ * port number, so changing either does not close connections. An unnamed main port without special settings has the
+ * same ID as the service itself.
  */
 function idOf({ Service, Host, Datacenter }: VirtualUpstream, selection: PortSelection, here: string): string {
   const { port, servicePort } = selection

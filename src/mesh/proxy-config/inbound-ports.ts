@@ -6,12 +6,12 @@
 import { serviceSni } from '../names.ts'
 import type { InboundService, SidecarConfig } from './types.ts'
 
-/** An application port of one service with one protocol. Several port names may lead to it. */
+/** An application port of one service with one protocol. Several port names may map to the same port. */
 export interface InboundPort {
   readonly service: InboundService
   readonly port: number
   readonly protocol: string
-  /** Whether requests have no timeout unless one is configured. */
+  /** Disables the default request timeout. An explicitly configured timeout still applies. */
   readonly isUntimed: boolean
   /** Whether an SNI without a port name selects this port. */
   readonly isMain: boolean
@@ -26,13 +26,13 @@ export interface SniRule {
   readonly port: InboundPort | undefined
 }
 
-/** The services that a sidecar serves, starting with its own. */
+/** The services that a sidecar serves, starting with the service of its primary registration. */
 export const inboundServices = (proxyConfig: SidecarConfig): readonly InboundService[] => [
   proxyConfig,
   ...proxyConfig.Additional,
 ]
 
-/** Returns a service's ports, starting with the main port. A service that only makes calls has none. */
+/** Returns a service's ports, starting with the main port. A client-only service has no ports. */
 export function inboundPorts(service: InboundService): readonly InboundPort[] {
   const { LocalApp, Protocol, Untimed, Ports } = service.Public
   const hasMain =
@@ -53,18 +53,19 @@ const LABEL = '[^.]+'
 const quoted = (text: string) => text.toLowerCase().replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /**
- * Returns the rules that select among `ports`, which may be fewer than all ports of the sidecar. An SNI that names no
- * service, such as that of a prepared query, selects the main port of the sidecar's own service.
+ * Returns the rules that map an inbound SNI to one of `ports`, which may be a subset of the sidecar's ports. An SNI
+ * without a service name, such as a prepared query's SNI, selects the main port of the sidecar's primary service.
  */
 export function sniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): readonly SniRule[] {
   const { TrustDomain, Datacenter: datacenter, Public } = proxyConfig
   const instancesOf = ({ Service: service, Public: { Host } }: InboundService) => {
-    // The caller's endpoints may be stale, and a pod's certificate does not tell it apart from its peers.
+    // A shared listener accepts only this pod's host name. A caller with stale endpoints may reach the wrong pod, and
+    // cannot detect that itself because all replicas have the same certificate identity.
     const host = Public.Shared ? quoted(Host) : LABEL
     const narrowed = host === '' ? LABEL : `${LABEL}|${host}\\.pod`
     return `(?:(?:${narrowed})\\.)?${quoted(serviceSni(TrustDomain, { service, datacenter, subset: '' }))}`
   }
-  // Longer names come first, so that the service `v1.wiki` is not taken for a subset of `wiki`.
+  // Longer names come first, so that the service `v1.wiki` is not mistaken for a subset of `wiki`.
   const selected = ports
     .toSorted((a, b) => b.service.Service.length - a.service.Service.length)
     .map((port) => {
@@ -76,5 +77,5 @@ export function sniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort
   return [...selected, { pattern: unserved, port: undefined }, { pattern: ANY_SNI, port: own }]
 }
 
-/** The pattern of the last rule, which also applies to a connection without an SNI. */
+/** The pattern of the final, catch-all SNI rule. That rule also applies to connections without an SNI. */
 export const ANY_SNI = '.*'

@@ -6,7 +6,10 @@ import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
 
-/** The description of an intention source that the Kubernetes controller adds for a caller's other name. */
+/**
+ * The `Description` that marks an intention source as an alias. During a migration to qualified names, the Kubernetes
+ * controller adds aliases so that an intention matches both the old and the new name of a caller.
+ */
 export const ALIAS_SOURCE_DESCRIPTION = 'Alias during the migration to qualified names'
 
 /**
@@ -29,8 +32,8 @@ export function intentionRules(trustDomain: string, intentions: readonly Intenti
 const ANY_NAME = '[^/]+'
 
 /**
- * Regex for the names that contain `_` but are not qualified: what precedes the first `_` cannot be the name of a
- * namespace. Mirrors `intentionNamespace()`; RE2 cannot negate a regex.
+ * Matches service names that contain `_` but are not qualified names, because the part before the first `_` is not a
+ * valid namespace. Mirrors `intentionNamespace()`. The invalid forms are listed one by one because RE2 has no negation.
  */
 export const MALFORMED_QUALIFIED_NAME = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
 

@@ -1,9 +1,9 @@
 /**
  * Applies the federation's issuer policy to a proxy config.
  *
- * A revoked datacenter becomes a deny rule and loses its endpoints. Every data plane already enforces both, and a new
- * deny rule also closes open connections. A built-in sidecar that predates `Sources[].Datacenter` gets the rule without
- * its datacenter (schema.ts), and so denies every caller.
+ * For each revoked datacenter, a deny rule is added and the datacenter's endpoints are removed. This needs no special
+ * support in the data plane, and a new deny rule also closes open connections. A built-in sidecar that predates
+ * `Sources[].Datacenter` gets the rule without its datacenter (schema.ts), and so denies every caller.
  */
 import { IdentityMemo } from '#base'
 import { Intention } from '#codec'
@@ -15,7 +15,7 @@ import type { InboundService, IntentionRule, ProxyIssuerPolicy, ResolvedCluster,
 /** Higher than the precedence of any intention. */
 const REVOCATION_PRECEDENCE = 1_000
 
-/** Whether a proxy can accept any certificate that names this datacenter. */
+/** Whether the policy allows certificates from this datacenter at all. */
 const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boolean =>
   !policy.RevokedDatacenters.includes(datacenter.toLowerCase()) &&
   (!policy.Enforced || policy.Issuers.some(({ Datacenter }) => Datacenter === datacenter.toLowerCase()))
@@ -26,7 +26,7 @@ const services = new IdentityMemo<readonly InboundService[]>()
 const clusterLists = new IdentityMemo<readonly ResolvedCluster[]>()
 const clusters = new IdentityMemo<ResolvedCluster>()
 
-/** Returns the config unchanged if there is no policy. */
+/** Applies the issuer policy to a proxy config. Returns the config unchanged if there is no policy. */
 export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerPolicy | null): ProxyConfig {
   if (IssuerPolicy === null) return config
   if (config.Kind === 'mesh-gateway') {
@@ -63,7 +63,10 @@ function withRevocationRules<T extends HasRules>(inbound: T, trustDomain: string
   }) as T
 }
 
-/** A target that no handshake could succeed with gets no endpoints, so that its failover targets take over at once. */
+/**
+ * Removes the endpoints of targets in untrusted datacenters. TLS handshakes with those endpoints would fail, so
+ * removing them makes traffic fail over immediately.
+ */
 function withTrustedEndpoints(cluster: ResolvedCluster, policy: ProxyIssuerPolicy): ResolvedCluster {
   const isTrusted = ({ Datacenter }: ResolvedTarget) => isTrustedDatacenter(policy, Datacenter)
   if (cluster.Targets.every(isTrusted)) return cluster

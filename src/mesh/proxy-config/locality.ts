@@ -1,14 +1,17 @@
 /**
  * Zone-aware routing: ranks the endpoints of a target by their distance from the caller.
  *
- * All proxies share a chain's clusters, which therefore know only where each endpoint is. The ranking is a separate
- * step, whose result the proxies of one zone share.
+ * A chain's clusters are shared by all proxies, so they record only each endpoint's locality. Ranking is a separate
+ * step, and its result is shared by the proxies in the same zone.
  */
 import type { CompiledDiscoveryChain, DiscoveryTarget, KubernetesService, Node, NodeService } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import type { Place, Proximity, ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from './types.ts'
 
-/** The modes of a chain's targets. Config entries can set only `failover`; the others come from Kubernetes Services. */
+/**
+ * Maps a target's `PrioritizeByLocality.Mode` to the preferred proximity. Config entries can set only `failover`; the
+ * others come from Kubernetes Services.
+ */
 const PROXIMITY_OF_MODE: ReadonlyMap<string, Proximity> = new Map([
   ['failover', 'zone'],
   ['PreferClose', 'zone'],
@@ -16,11 +19,14 @@ const PROXIMITY_OF_MODE: ReadonlyMap<string, Proximity> = new Map([
   ['PreferSameNode', 'node'],
 ])
 
-/** Returns what the callers of a target prefer to share with its instances. Only the local datacenter is ranked. */
+/**
+ * Returns whether callers of a target prefer endpoints in their own zone or on their own node. Returns undefined if
+ * there is no preference or the target is in another datacenter.
+ */
 export const proximityOf = (target: DiscoveryTarget, here: string): Proximity | undefined =>
   target.Datacenter === here ? PROXIMITY_OF_MODE.get(target.PrioritizeByLocality?.Mode ?? '') : undefined
 
-/** Returns where an instance runs. Without a locality of its own, it has that of its node. */
+/** Returns an instance's node, region and zone. An instance without a locality inherits its node's locality. */
 export function placeOf(node: Node, service: NodeService): Place {
   const { Region = '', Zone = '' } = service.Locality ?? node.Locality ?? {}
   return { Node: node.Node, Region, Zone }
@@ -29,7 +35,7 @@ export function placeOf(node: Node, service: NodeService): Place {
 /**
  * Applies the `trafficDistribution` of Kubernetes Services to the local targets for which no config entry sets a mode.
  *
- * @param recordsOf - returns the Kubernetes Services that lead to a mesh service
+ * @param recordsOf - returns the Kubernetes Services that map to a mesh service
  */
 export function withTrafficDistribution(
   chain: CompiledDiscoveryChain,
@@ -45,9 +51,9 @@ export function withTrafficDistribution(
 }
 
 /**
- * Returns the `trafficDistribution` that applies to a mesh service; empty if none does. With flat names, several
- * Services may lead to it. They share its clusters, so they must agree, except for headless ones, where the field has no
- * meaning.
+ * Returns the `trafficDistribution` that applies to a mesh service; empty if none does. Without namespace-qualified
+ * names, several Kubernetes Services may map to one mesh service and share its clusters, so the value applies only if
+ * they all agree. Headless Services are ignored, because the field has no meaning for them.
  */
 function trafficDistributionOf(records: readonly KubernetesService[]): string {
   const own = records.filter(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
@@ -58,7 +64,10 @@ function trafficDistributionOf(records: readonly KubernetesService[]): string {
 
 type Clusters = readonly ResolvedCluster[]
 
-/** The ranked versions of a shared value, by the caller's zone, and also by its node if that matters. */
+/**
+ * Caches locality-ranked copies of a cluster or cluster list. The key is the caller's zone, plus the caller's node if a
+ * target prefers same-node endpoints.
+ */
 class Variants<T extends object> {
   readonly #known = new WeakMap<T, { readonly prefers: ReadonlySet<Proximity>; readonly made: Map<string, T> }>()
   readonly #targetsOf: (value: T) => readonly ResolvedTarget[]
@@ -100,7 +109,10 @@ const listVariants = new Variants<Clusters>(
   (clusters, caller) => clusters.map((cluster) => clusterVariants.get(cluster, caller)),
 )
 
-/** Returns the clusters with their endpoints ranked for a caller. Memoized; the input itself if none asks for that. */
+/**
+ * Returns the clusters with their endpoints ranked by distance from the caller. Memoized. Returns the input unchanged
+ * if no cluster uses zone-aware routing.
+ */
 export const rankedClusters = (clusters: Clusters, caller: Place): Clusters => listVariants.get(clusters, caller)
 
 /** Returns a warning if an upstream asks for zone-aware routing, but the caller's zone is unknown. */
@@ -110,8 +122,8 @@ export const localityWarnings = (clusters: Clusters, { Region, Zone }: Place): r
     : []
 
 /**
- * Makes each tier a target of its own. The built-in sidecar of every release then fails over between zones as it does
- * between targets.
+ * Converts each locality tier (a group of equally distant endpoints) into a separate failover target. The built-in
+ * sidecar, including older releases, can then use ordinary target failover between zones.
  */
 export const withTiersAsTargets = (cluster: ResolvedCluster): ResolvedCluster => ({
   ...cluster,
@@ -121,12 +133,15 @@ export const withTiersAsTargets = (cluster: ResolvedCluster): ResolvedCluster =>
   ),
 })
 
-/** An empty tier is kept, so that an endpoint's priority does not depend on the other endpoints. */
+/**
+ * Groups a target's endpoints into tiers by distance from the caller. Empty tiers are kept, so that an endpoint's
+ * priority does not depend on the other endpoints.
+ */
 function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: Place): ResolvedTarget {
   if (target.Prefers === undefined) return target
   const tests: ((place: Place) => boolean)[] = []
   if (target.Prefers === 'node') tests.push((place) => place.Node === Node)
-  // Some clouds use the same zone names in every region.
+  // Compare the region too, because some clouds use the same zone names in every region.
   if (Zone !== '') tests.push((place) => place.Zone === Zone && place.Region === Region)
   if (Region !== '') tests.push((place) => place.Region === Region)
   if (tests.length === 0) return target

@@ -1,6 +1,6 @@
 /**
- * Individual pods of a service, which callers select by host name or dial at their own IPs. Peers must reach each other
- * before they are ready, so readiness does not count here.
+ * Individual pods of a service, which callers select by host name or dial at their own IPs. Readiness is ignored,
+ * because replicas must be able to reach each other before they are ready.
  */
 import type { CheckServiceNode } from '#codec'
 import { portProblem } from '../entries/field-checks.ts'
@@ -8,15 +8,16 @@ import { isPortName, namedPorts } from '../named-ports.ts'
 import { POD_HOSTNAME_META } from '../pod-registration.ts'
 import { instanceIps } from './endpoints.ts'
 
-/** Returns the host name of an instance's pod; empty unless the instance has one that is a DNS label. */
+/** Returns the host name of an instance's pod; empty if the host name is missing or is not a DNS label. */
 export function podHostName({ Service }: CheckServiceNode): string {
   const host = Service?.Meta?.[POD_HOSTNAME_META] ?? ''
   return isPortName(host) ? host : ''
 }
 
 /**
- * Returns the instances with a host name, as healthy ones. A deleted pod may still be registered beside its
- * replacement, so an instance that is not ready is omitted if another one is ready.
+ * Returns the instances whose pod host name is `host`, marked healthy even if they are not ready. If any of them is
+ * ready, only the ready instances are returned, because a deleted pod may still be registered alongside its
+ * replacement.
  */
 export function podInstances(instances: readonly CheckServiceNode[], host: string): readonly CheckServiceNode[] {
   const named = instances.filter((instance) => podHostName(instance) === host)
@@ -33,7 +34,7 @@ export interface PodPort {
   readonly sidecarPort: number
 }
 
-/** Returns the ports of a service's sidecars. The default port of each comes before its named ports. */
+/** Returns the application ports of a service's pods. Each pod's default port comes before its named ports. */
 export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly PodPort[] =>
   instances.flatMap((instance) => {
     const { Service } = instance

@@ -54,7 +54,7 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
  */
 export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 
-/** Returns a registration's opaque configuration, on top of that from the config entries. */
+/** Merges the opaque proxy configuration from the config entries and the registration. The registration wins. */
 export const mergedConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
   ...defaults.ProxyConfig,
   ...proxy.Proxy.Config,
@@ -63,7 +63,10 @@ export const mergedConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
 export const isPermissive = ({ proxy, defaults }: UpstreamContext): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
-/** @param isTransparent - whether connections to the application's own ports are redirected to the sidecar */
+/**
+ * Builds the inbound listener config of a sidecar registration.
+ * @param isTransparent - whether connections to the application's own ports are redirected to the sidecar
+ */
 export function publicListener(inputs: PublicListenerInputs, isTransparent: boolean): PublicListener {
   const { proxy } = inputs
   const config = mergedConfig(inputs)
@@ -86,7 +89,7 @@ export function publicListener(inputs: PublicListenerInputs, isTransparent: bool
     LocalApp: localApp(proxy, config),
     Ports: ports.map((port) => {
       const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
-      // On a pod, `Default` marks the main port of each Kubernetes Service that leads to this service.
+      // On a pod, `Default` marks the main port of each Kubernetes Service that maps to this service.
       const isMain = port.Port === mainPort ? port.Default || declaredProtocol(port) === '' : port.Default && isPod
       const SNI = portSni(inputs.trustDomain, port.Name, called)
       return { Name: port.Name, SNI, Port: port.Port, ...(isMain ? main : protocolOf(port, ports)) }

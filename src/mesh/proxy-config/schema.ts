@@ -198,7 +198,8 @@ const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
 })
 /**
  * Sidecars from earlier Hanse versions ignore a rule's source datacenter, and apply the rule to sources in all
- * datacenters. They also take a namespace wildcard for the name of a service.
+ * datacenters. They also misread a namespace wildcard as a service name. Such sidecars therefore read a downgraded form
+ * of the rules.
  */
 const PublicListener = withLegacyForm(
   listener,
@@ -207,7 +208,8 @@ const PublicListener = withLegacyForm(
     fullField: 'RulesWithNamespaces',
     downgrade(value) {
       const Rules = downgradeNamespaceIntentions(value.Rules, {
-        // A rule has no destination, but wildcard sources of one destination have the same precedence.
+        // A rule does not record its destination, so use the precedence instead: all wildcard sources of one
+        // destination have the same precedence.
         endsOf: ({ Source, Precedence }) => ({ source: Source, destination: String(Precedence) }),
         allowsAll: ({ Action }) => Action === 'allow',
         denied: (rule) => ({ ...rule, Source: '*', SourceDatacenter: '', Action: 'deny', Permissions: [] }),

@@ -84,7 +84,7 @@ export function transparentRules(
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
-    // A pod routes by port from its start, because a later switch would drain its connections.
+    // Always route by port in a pod. Switching to port routing later would drain the pod's connections.
     RoutesPorts: isPod(context) || pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(context, inputs.routes, pairs.filter(isInMesh), meshOnly),
     Destinations: destinationsOf(context, pairs),
@@ -156,8 +156,8 @@ const hasDialablePods = ({ Kubernetes }: VirtualUpstream, byDefaults: boolean): 
   (Kubernetes ?? []).some((record) => byDefaults || record.DialedDirectly)
 
 /**
- * Whether config entries let the application dial the service's instances. They do not for the proxy's own service: its
- * instances may call each other on ports that bypass their sidecars, where no sidecar would terminate the mTLS.
+ * Whether config entries enable `DialedDirectly` for a service. Always false for the proxy's own service, because its
+ * instances may call each other on ports that bypass the sidecar, where nothing would terminate mTLS.
  */
 const isDialedByDefaults = (context: UpstreamContext, called: VirtualUpstream): boolean =>
   called.DialedDirectly && !isItself(context, called)
@@ -176,8 +176,8 @@ function meshRules(
   const manual = claim(assignedTo)
   const clusterIps = claim(clusterIpsOfService)
   const shared = claim(({ built }) => built.addresses().shared)
-  // A connection to the pod's own IP never leaves the pod, so it passes through like one to localhost. With only mesh
-  // destinations nothing passes through, and the pod's own sidecar is the only way.
+  // A connection to the pod's own IP never leaves the pod, so it uses passthrough. MeshDestinationsOnly disables
+  // passthrough, so in that mode the connection must go through the pod's own inbound listener.
   const local = isPod(context) ? instanceIps({ Node: null, Service: context.proxy, Checks: null }) : []
   const Pods = podRules(context, byAge, meshOnly ? taken : new Set([...taken, ...local]))
   for (const address of local) taken.add(address)
@@ -203,7 +203,8 @@ function meshRules(
   )
   const usable = new Set(pairs.map(({ route }) => route))
   const RefusedPorts = routes.flatMap((route) => (usable.has(route) ? [] : claimedBy(route).AddressPorts))
-  // The virtual IP of a named port leads to the same upstream as the Service's port.
+  // The virtual IP of a named port routes to the same upstream as the Service's port, so merge the rules by upstream
+  // ID.
   const Upstreams = [...Map.groupBy(rules, ({ Upstream }) => Upstream.ID).values()].map((same) => ({
     Upstream: same[0]!.Upstream,
     Addresses: same.flatMap(({ Addresses }) => Addresses).sort(),
@@ -214,8 +215,9 @@ function meshRules(
 }
 
 /**
- * A port of a pod is dialed as the oldest callable service that has the port. Services with a ClusterIP come first,
- * because a headless Service denies a caller for which such a service has L7 permissions.
+ * Assigns each pod IP and port to the oldest callable service that serves the port. ClusterIP Services are preferred to
+ * headless Services: if a caller has L7 permissions on the ClusterIP Service, the headless Service denies that caller
+ * (see headless-intentions.ts).
  */
 function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
   const { trustDomain, datacenter } = context

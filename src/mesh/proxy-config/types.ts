@@ -77,7 +77,10 @@ export interface ProxyIssuer {
 
 /** The issuers that a proxy accepts. Datacenter names are in lower case. */
 export interface ProxyIssuerPolicy {
-  /** Whether a certificate is valid only if one of `Issuers` of the datacenter that it names has signed it. */
+  /**
+   * If true, a certificate must be signed by an issuer that `Issuers` lists for the datacenter in the certificate's
+   * SPIFFE ID.
+   */
   readonly Enforced: boolean
   readonly Issuers: readonly ProxyIssuer[]
   readonly RevokedSubjects: readonly string[]
@@ -107,11 +110,14 @@ export interface PublicListener {
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
-  /** Whether requests to the main port have no timeout unless one is configured. */
+  /** Disables the default request timeout on the main port. An explicitly configured timeout still applies. */
   readonly Untimed: boolean
   readonly LocalApp: LocalApp
   readonly Ports: readonly NamedPort[]
-  /** Whether the listener may serve several services. It then refuses the SNI of any other service or pod. */
+  /**
+   * Whether the listener may serve several services. If so, it closes connections whose SNI is for a service or pod
+   * that it does not serve.
+   */
   readonly Shared: boolean
   /** The pod's host name, if the pod can be called individually. */
   readonly Host: string
@@ -154,14 +160,14 @@ export interface NamedPort {
   readonly SNI: string
   readonly Port: number
   readonly Protocol: string
-  /** Whether requests have no timeout unless one is configured. */
+  /** Disables the default request timeout. An explicitly configured timeout still applies. */
   readonly Untimed: boolean
 }
 
 /** The address and timeouts of the sidecar's local application. */
 export interface LocalApp {
   readonly Address: string
-  /** The address to try if the application refuses `Address`; empty for none. */
+  /** The address to try if connections to `Address` are refused; empty for none. */
   readonly FallbackAddress: string
   readonly Port: number
   /** The path of the application's Unix socket. If set, it is used instead of `Address` and `Port`. */
@@ -190,7 +196,10 @@ export interface IntentionRule {
    */
   readonly JWT: JwtRequirement | null
   readonly Permissions: readonly IntentionPermission[]
-  /** Whether the source is another rule's source under its other name, during a migration to qualified names. */
+  /**
+   * Whether this rule duplicates another rule under the caller's alternative name, during a migration to qualified
+   * names.
+   */
   readonly IsAlias?: boolean
 }
 
@@ -247,19 +256,22 @@ export interface TransparentRules {
    */
   readonly RoutesPorts: boolean
   readonly Upstreams: readonly TransparentUpstream[]
-  /** The addresses at which a connection is refused unless an upstream lists the address or its port. */
+  /** Known ClusterIPs and ServiceImport IPs. A connection to one of these is refused if it matches no upstream. */
   readonly ClusterIPs: readonly string[]
-  /** The listed ports of Kubernetes Services that have no usable upstream. They must not lead to the main port. */
+  /**
+   * Kubernetes Service ports that have no usable upstream. Connections to them are refused instead of falling back to
+   * the main port.
+   */
   readonly RefusedPorts: readonly AddressPort[]
   readonly Pods: readonly TransparentPods[]
   readonly Destinations: readonly TransparentDestination[]
 }
 
-/** A service that the application can reach by virtual IP. Each address and port leads to only one upstream. */
+/** A service that the application can reach by virtual IP. Each address and port routes to only one upstream. */
 export interface TransparentUpstream {
   /** The implicit upstream, which has no listener of its own. */
   readonly Upstream: ResolvedUpstream
-  /** The addresses that lead to the upstream on every port that no upstream lists in `AddressPorts`. */
+  /** Addresses that route to the upstream on any port. A match in any upstream's `AddressPorts` takes precedence. */
   readonly Addresses: readonly string[]
   readonly AddressPorts: readonly AddressPort[]
   /** Addresses of individual instances, which are dialed directly. */
@@ -317,8 +329,10 @@ export interface WeightedCluster {
 }
 
 /**
- * How calls are spread over the datacenters that export a service: evenly, to the local datacenter and otherwise
- * evenly, or to one datacenter for each proxy. Every policy fails over.
+ * How calls are spread over the datacenters that export a service. Every policy supports failover.
+ * - `balanced`: evenly.
+ * - `local-first`: to the local datacenter if possible, and otherwise evenly.
+ * - `sticky`: each proxy uses one datacenter.
  */
 export type ClusterSetPolicy = 'balanced' | 'local-first' | 'sticky'
 
@@ -328,7 +342,9 @@ export interface ResolvedCluster {
   readonly ConnectTimeoutMs: number
   /** In failover order: the first target with a healthy endpoint is used. */
   readonly Targets: readonly ResolvedTarget[]
-  /** Set for a ServiceImport, whose targets are used by this policy and list only healthy endpoints. Envoy only. */
+  /**
+   * For a ServiceImport, the policy for choosing among `Targets`, which then list only healthy endpoints. Envoy only.
+   */
   readonly ClusterSet?: ClusterSetPolicy
 }
 
@@ -356,7 +372,7 @@ export interface ResolvedTarget {
   readonly Tiers?: readonly (readonly ResolvedEndpoint[])[]
 }
 
-/** What a caller prefers to share with an endpoint. */
+/** Whether callers prefer endpoints in the same zone or on the same node. */
 export type Proximity = 'zone' | 'node'
 
 /** Where an instance runs. The region and the zone are empty if they are unknown. */
@@ -372,7 +388,7 @@ export interface ResolvedEndpoint {
   readonly Port: number
   readonly Healthy: boolean
   readonly Weight: number
-  /** Set only in a target with `Prefers`. */
+  /** The endpoint's locality. Set only if the target has `Prefers`. */
   readonly Place?: Place
 }
 
@@ -408,7 +424,10 @@ export interface MeshGatewayProxyConfig {
   /** All services and subsets in the local datacenter. */
   readonly Services: readonly GatewayService[]
   readonly OtherDatacenters: readonly GatewayDatacenter[]
-  /** The datacenters that have left or were evicted. The built-in gateway closes its open connections to them. */
+  /**
+   * The datacenters that left the federation or were evicted from it. The built-in gateway closes its open connections
+   * to them.
+   */
   readonly RevokedDatacenters: readonly string[]
 }
 

@@ -1,8 +1,9 @@
 /**
  * Compiles the discovery chain of an upstream.
  *
- * Resolvers apply to every port of a Kubernetes Service, and routers and splitters to its L7 ports. An upstream that
- * selects a single pod, or a named port of any other service, bypasses all three and is proxied at L4.
+ * Resolvers apply to every port of a Kubernetes Service, and routers and splitters to its L7 ports. Two kinds of
+ * upstream ignore all of those entries and are proxied at L4: a single pod, and a named port of a service that is not a
+ * Kubernetes Service.
  */
 import { hash } from 'node:crypto'
 import {
@@ -69,13 +70,13 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
   if (port === '') return compileChain(source, chain)
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
-  // The cluster of such a port is named after its SNI alone, and dashboards depend on that name.
+  // Drop the hash prefix. The cluster of a named port is named after its SNI alone, and dashboards depend on that name.
   return { ...compiled, CustomizationHash: '', Targets }
 }
 
 /**
- * Returns the named port that an upstream reaches on one target of its chain. The main port of a Kubernetes Service
- * leads to the default port of other services and datacenters.
+ * Returns the named port that an upstream reaches on one target of its chain. If a Kubernetes Service's main port is
+ * routed to another service or datacenter, the result is empty, which selects that target's default port.
  */
 export function portAtTarget(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
   const { chain, port, servicePort, clusterSet } = query
@@ -89,7 +90,8 @@ function servicePortChain(source: EntrySource, query: Query, settings: ServicePo
   const ofEntries = serviceProtocol(source, chain.service)
   const protocol = withRouteProtocol(portProtocol(source, query, settings), ofEntries, query)
   let compiled = withSelectionSnis(protocol ? compileAs(protocol, source, query) : compileChain(source, chain), query)
-  // Routers and splitters need a protocol in config entries, and adding one must not start to end the port's streams.
+  // A port with an L7 `appProtocol` has no default timeouts, even if a config entry also sets the protocol. Routers and
+  // splitters require such an entry, and adding it must not make long-lived streams time out.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
   // The prefix lists whatever makes a cluster differ from the service's plain cluster.
@@ -103,32 +105,42 @@ function servicePortChain(source: EntrySource, query: Query, settings: ServicePo
 }
 
 /**
- * Whether a named main port leads to the default port of some target. That target's own chain may have a main port of
- * the same name, with another SNI and other endpoints, so the two cannot share a cluster.
+ * Whether the chain routes a named main port to the default port of another service or datacenter. The cluster then
+ * needs a distinct name, because that target may have its own main port with the same name but a different SNI and
+ * endpoints.
  */
 const leavesNamedPort = ({ Targets }: CompiledDiscoveryChain, query: Query): boolean =>
   Object.values(Targets ?? {}).some((target) => target && portAtTarget(query, target) !== query.port)
 
 const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacenter}/${chain.service}`).slice(0, 16)
 
-/** Port names and host names are lowercase, so none can be mistaken for this part of a cluster prefix. */
+/**
+ * Marks session affinity in a cluster name prefix. It cannot collide with a port name or host name, which are
+ * lowercase.
+ */
 const AFFINITY_PREFIX = 'ClientIP'
 
 /** Whether a chain belongs to a Kubernetes Service with session affinity. */
 export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
   chain.CustomizationHash.includes(AFFINITY_PREFIX)
 
-/** Returns the protocol that a Service's port has by itself; empty if config entries or the upstream determine it. */
+/**
+ * Returns the protocol declared by a Service port; empty if the protocol comes from config entries or the upstream's
+ * config instead.
+ */
 function portProtocol(source: EntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
   if (!isMain) return protocol || 'tcp'
   if (source.get('service-defaults', chain.service)?.Protocol) return ''
   const { overrideProtocol: override = '' } = chain
-  // The defaults of an explicit upstream repeat the L7 protocol of proxy-defaults as an override.
+  // An explicit upstream inherits the L7 protocol of proxy-defaults in the form of an override. Such an inherited value
+  // must not override the port's protocol.
   const isInherited = override === '' || (override !== 'tcp' && override === serviceProtocol(source, chain.service))
   return isInherited ? protocol : ''
 }
 
-/** Raises a port's protocol to the one that a Gateway API route needs. */
+/**
+ * Upgrades a port's protocol to HTTP or HTTP/2, as a Gateway API route requires. HTTP/2 and gRPC ports are unchanged.
+ */
 function withRouteProtocol(ofPort: string, ofEntries: string, { routeProtocol }: Query): string {
   if (!routeProtocol) return ofPort
   const protocol = ofPort || ofEntries
@@ -175,7 +187,10 @@ const withClusterPrefix = (chain: CompiledDiscoveryChain, parts: readonly string
 /** In config entries, a negative timeout disables the timeout. */
 const DISABLED_NS = -1_000_000
 
-/** Disables the request timeouts and idle timeouts that are not configured. Only a route has an idle timeout. */
+/**
+ * Disables request and idle timeouts unless they are explicitly configured. Adds a router node if the chain has none,
+ * because the idle timeout can be set only on a route.
+ */
 function withoutDefaultTimeouts(chain: CompiledDiscoveryChain): CompiledDiscoveryChain {
   const Nodes = mapValues(chain.Nodes, ({ Resolver, ...node }) => ({
     ...node,

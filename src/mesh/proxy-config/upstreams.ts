@@ -29,7 +29,7 @@ export interface ServicePortSettings {
 /** The port of a ServiceImport that an upstream calls. */
 export interface ClusterSetSelection {
   readonly port: number
-  /** The datacenters that export the port, each with the port's settings there. */
+  /** The datacenters that export the port, each with its own settings for the port. */
   readonly exporters: readonly (KubernetesServicePort & { readonly Datacenter: string })[]
   /** The import's `trafficDistribution`. */
   readonly distribution: string
@@ -49,8 +49,8 @@ export interface UpstreamQuery {
   /** Set for a ServiceImport. It replaces `port` and `servicePort`. */
   readonly clusterSet?: ClusterSetSelection | undefined
   /**
-   * Set for the backend of a Gateway API route: the protocol to speak even if the port's protocol is `tcp`. With `http`,
-   * a port that is declared as HTTP/2 stays so.
+   * Set for the backend of a Gateway API route: the protocol to speak even if the port's protocol is `tcp`. The value
+   * `http` does not downgrade an HTTP/2 port.
    */
   readonly routeProtocol?: 'http' | 'http2' | undefined
   /** The default datacenter for the targets of the upstream's discovery chain. */

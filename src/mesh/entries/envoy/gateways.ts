@@ -30,7 +30,10 @@ function* tlsProblems(name: string, min: string, max: string, suites: readonly s
   yield* field(`${name}.CipherSuites`, cipherSuitesProblem(suites))
 }
 
-/** Service names are compared case-insensitively, as in the catalog. */
+/**
+ * Checks a gateway's services for invalid and duplicate names. Names are compared case-insensitively, as in the
+ * catalog.
+ */
 function* linkProblems(services: readonly (readonly [string, { Name: string }])[], check: EntryCheck): Problems {
   const seen = new Map<string, string>()
   for (const [at, { Name }] of services) {
@@ -83,8 +86,8 @@ export function* terminatingGatewayProblems({ Services }: TerminatingGateway, ch
   const services = items('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
-    // Envoy only sends this SNI and never uses it in a filter chain match, so the SNI may be a certificate's wildcard
-    // name.
+    // Allow a leading wildcard, as in a certificate name. Envoy only sends this SNI and never uses it in a filter chain
+    // match.
     yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
       yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))

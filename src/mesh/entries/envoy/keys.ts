@@ -42,7 +42,10 @@ export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCe
   }
 }
 
-/** Empty paths are valid, as in Consul: gateways skip such a certificate. */
+/**
+ * Checks the file paths of a file-system-certificate entry. Empty paths are valid, as in Consul: gateways skip such a
+ * certificate.
+ */
 export function* fileCertificateProblems(entry: FileSystemCertificate): Problems {
   for (const name of ['Certificate', 'PrivateKey'] as const) {
     yield* field(name, controlCharacterProblem(entry[name]))

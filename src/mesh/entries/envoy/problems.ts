@@ -12,7 +12,7 @@ import { meshProblems, proxyDefaultsProblems, serviceDefaultsProblems } from './
 import { httpRouteProblems, intentionProblems, resolverProblems, routerProblems, splitterProblems } from './routing.ts'
 import { EntryCheck } from './values.ts'
 
-/** Lists the problems of a normalized entry. Each names the field and the reason. */
+/** Lists the values in a normalized entry that Envoy would reject. Each message gives the field and the reason. */
 export function envoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
   const check = new EntryCheck(datacenter)
   switch (entry.Kind) {

@@ -126,8 +126,8 @@ export function* validateRequestAndResponseHeaders(
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 
 /**
- * Checks that Envoy supports at least one of the cipher suites; unsupported suites are ignored. However, a list that
- * uses OpenSSL names is passed to Envoy unchanged, so Envoy must support every suite in such a list.
+ * Checks a list of cipher suites. With Consul's names, Envoy must support at least one suite, and the rest are ignored.
+ * With OpenSSL names, the list is passed on unchanged, so Envoy must support every suite.
  */
 export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
