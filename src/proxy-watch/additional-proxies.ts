@@ -1,5 +1,6 @@
 /**
- * Finds the additional registrations that a sidecar lists, and decides which of them it may serve.
+ * One sidecar can serve several services by listing other sidecar registrations in `additional_proxy_ids`. This module
+ * looks up those registrations and checks which of them the sidecar may serve.
  */
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'
@@ -7,28 +8,34 @@ import type { AclPermissions } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
 
-/** A proxy and the registrations that it lists, read in one transaction because they may swap roles in one write. */
+/**
+ * A proxy and the registrations in its `additional_proxy_ids`. They are read in one transaction, because a single write
+ * can swap the primary service with an additional service.
+ */
 export interface RegisteredProxy extends ServiceInstance {
-  /** By ID; undefined for an ID that is not registered. */
+  /** The additional registrations by ID. The value is undefined for an ID that is not registered. */
   readonly listed?: ReadonlyMap<string, NodeService | undefined>
 }
 
 /** A proxy and the additional registrations that its token may serve. */
 export interface AuthorizedProxy extends ServiceInstance {
   readonly additional: readonly NodeService[]
-  /** Says why the other listed registrations are not served. */
+  /** The reason for each additional registration that was rejected. */
   readonly warnings: readonly string[]
 }
 
 const NONE: readonly never[] = []
 
-/** Adds the registrations that a sidecar lists as additional proxies. */
+/** Returns the proxy together with the registrations in its `additional_proxy_ids`. */
 export function withListedProxies(tx: ReadTx, proxy: ServiceInstance): RegisteredProxy {
   const ids = additionalProxyIds(proxy.service)?.slice(0, MAX_ADDITIONAL_PROXIES)
   return ids ? { ...proxy, listed: new Map(ids.map((id) => [id, tx.services.get(proxy.node.Node, id)])) } : proxy
 }
 
-/** Keeps the listed registrations that are sidecars at the same address, and whose service the token may write. */
+/**
+ * Filters a proxy's additional registrations. Each must be a sidecar with the proxy's address and port, and the token
+ * must have `service:write` on its service.
+ */
 export function authorizedProxy(
   { node, service, listed }: RegisteredProxy,
   { allows }: AclPermissions,
@@ -43,7 +50,8 @@ export function authorizedProxy(
     if (!other || name === '' || !allows.serviceWrite(name)) {
       return 'no such sidecar is registered on the node, or the token lacks service:write on its service'
     }
-    if (other.Address !== service.Address || other.Port !== service.Port) return 'it has another address or port'
+    if (other.Address !== service.Address || other.Port !== service.Port)
+      return "its address or port differs from the sidecar's"
     if (names.has(foldCase(name))) return `service "${name}" is already served`
     names.add(foldCase(name))
     return undefined

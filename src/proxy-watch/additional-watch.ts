@@ -10,11 +10,14 @@ import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { type StateWatch, type WatchHandle, WatchMap } from './watches.ts'
 
-/** How long a build waits for a new service's certificate. Intention updates of the other services wait as well. */
+/**
+ * How long a build waits for a new service's certificate. The wait also delays intention updates for the sidecar's
+ * other services.
+ */
 const LEAF_WAIT_MS = 2_000
 /**
- * Stands in for a certificate that is not issued yet. The service keeps its filter chains, and Envoy keeps the
- * certificate that it may have from another server.
+ * Placeholder for a certificate that is not issued yet. The service's filter chains are still rendered, and Envoy keeps
+ * using any certificate that it received from another Hanse server.
  */
 const NO_LEAF: ProxyLeaf = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
 
@@ -37,7 +40,7 @@ export class AdditionalWatch implements WatchHandle {
 
   /**
    * @param proxies - registrations of distinct services, on which the proxy's token has `service:write`
-   * @returns the inputs, and values that keep their identity while the inputs are unchanged
+   * @returns the inputs, and a memoization key whose elements stay identical until an input changes
    */
   async get(
     proxies: readonly NodeService[],

@@ -1,14 +1,18 @@
 /**
- * Decides whether a token gets the private keys in a gateway's record.
+ * Decides whether a token gets the private keys in a KubernetesGateway record.
  *
- * A Gateway of the release's namespace has an unqualified identity, which pods in `default` can get too. The identity
- * alone must therefore not unlock the Secrets that other namespaces have granted to the Gateway.
+ * A Gateway in the Helm release's namespace has an unqualified service name, and a pod in the `default` namespace can
+ * obtain the same name. That service identity alone must therefore not give access to the Secrets that other namespaces
+ * have granted to the Gateway.
  */
 import { type Authorizer, gatewayKeysName } from '#acl'
 import type { KubernetesGateway } from '#codec'
 import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
 
-/** Returns the record without the keys that the token must not get, and a warning if any are missing. */
+/**
+ * Returns the gateway without the certificates whose private keys the token may not read, and a warning if any were
+ * removed.
+ */
 export function withPermittedKeys(
   gateway: KubernetesGateway,
   allows: Authorizer,
@@ -21,6 +25,6 @@ export function withPermittedKeys(
   const ClientCertificate = Certificates.find(({ Name }) => Name === gateway.ClientCertificate)?.Name ?? ''
   return {
     gateway: { ...gateway, Certificates, ClientCertificate },
-    warnings: [`certificates that are not mounted: the gateway's token lacks service:write on "${needed}"`],
+    warnings: [`sending certificate keys over xDS: the gateway's token lacks service:write on "${needed}"`],
   }
 }

@@ -56,7 +56,11 @@ export class IngressWatch {
     this.#leafs = new LeafWatch(factory)
   }
 
-  /** @throws CA_NOT_READY until the CA is initialized */
+  /**
+   * Builds the gateway's proxy config.
+   *
+   * @throws CA_NOT_READY until the CA is initialized
+   */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
     const { datacenter } = this.#factory.here
     const { allows, key } = await this.#factory.rights()

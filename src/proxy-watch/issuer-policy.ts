@@ -11,14 +11,15 @@ import type { ReadTx, State } from '#state'
 const latest = new IdentityMemo<{ trust: FederationTrust | undefined; policy: ProxyIssuerPolicy | null }>()
 
 /**
- * Returns the same object until the policy changes. Most changes of the trust record do not concern proxies, and must
- * not cause the resources of every proxy to be rendered again.
+ * Reads the issuer policy, and returns the same object until the policy changes. Most changes of the trust record do
+ * not concern proxies, and must not cause the resources of every proxy to be rendered again.
  */
 export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): ProxyIssuerPolicy | null {
   const known = latest.get([state], () => ({ trust: undefined, policy: null }))
   const trust = tx.federationTrust()
   if (trust === known.trust) return known.policy
-  // The record revokes a former member's own issuers, but its services must still be able to call each other.
+  // Apply no policy if this datacenter is no longer in the federation. The trust record then revokes this datacenter's
+  // own issuers, but local services must still be able to call each other.
   const policy = isFormerMember(trust, datacenter) ? null : proxyPolicyOf(trust)
   known.trust = trust
   if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy

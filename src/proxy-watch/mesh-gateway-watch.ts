@@ -83,7 +83,7 @@ export class MeshGatewayWatch {
     this.#gateways = factory.read(federationState.listMeshGateways, DCSpecificRequest.of({ Datacenter }))
   }
 
-  /** @throws the error of a failed catalog query */
+  /** Builds the gateway's proxy config. Throws if a catalog query fails. */
   async build({ node, service: proxy }: ServiceInstance): Promise<MeshGatewayProxyConfig> {
     const { datacenter, domain } = this.#factory.here
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
@@ -178,7 +178,7 @@ function linkedInstances(
   )
 }
 
-/** Returns the targets for a service as a whole, its subsets and its pods, each also on the named ports. */
+/** Returns SNI targets for the service, each subset and each pod, on the default port and on every named port. */
 function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
@@ -196,7 +196,8 @@ function withSubsets(
     .filter(([host]) => host !== '')
     .map(([host, own]) => ({ ...everything, host, instances: own }))
   const ports = [...new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))].sort()
-  // A named port without a subset reaches all instances. A caller that applies the default subset names it in the SNI.
+  // A named port without a subset reaches all instances. A caller that wants the default subset includes the subset's
+  // name in the SNI.
   const named = [everything, ...subsets.slice(1), ...pods].flatMap((each) => ports.map((port) => ({ ...each, port })))
   return [...[...subsets, ...pods].map((each) => ({ ...each, port: '' })), ...named].map(buildGatewayService)
 }

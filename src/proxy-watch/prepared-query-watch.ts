@@ -48,7 +48,7 @@ export class PreparedQueryWatch {
     return Promise.all(
       wanted.map(async ({ upstream, datacenter, key }) => {
         const query = this.#queries.of(key, () => this.#poll(upstream.DestinationName, datacenter, node))
-        // Even a local query may fail over to an unreachable datacenter.
+        // Limit the wait, because even a local query may fail over to an unreachable datacenter.
         const found = await query.part.soon(REMOTE_INITIAL_WAIT_MS)
         return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
       }),

@@ -229,7 +229,7 @@ export class ProxyConfigWatcher {
     for (const entry of this.#cache.values()) this.#evict(entry)
   }
 
-  /** @throws UNKNOWN_PROXY */
+  /** Reads a proxy's registration from the catalog. Throws UNKNOWN_PROXY if it does not exist. */
   #find(name: ProxyName): StateReadResult<RegisteredProxy> {
     return this.#dependencies.state.read((tx) => {
       if ('meshGateway' in name) {
@@ -246,7 +246,8 @@ export class ProxyConfigWatcher {
 
   /**
    * Like #authorize(), but tolerates a registration that has changed since it was read. A pod's permissions follow the
-   * catalog, so one write can both give the proxy another service and withdraw the permission for the old one.
+   * catalog, so one catalog write can both change the proxy's service and revoke the permission for its previous
+   * service.
    *
    * @returns undefined if the registration must be read again
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND, UNKNOWN_PROXY
@@ -259,7 +260,8 @@ export class ProxyConfigWatcher {
     const isCurrent = () => 'meshGateway' in name || this.#find(name).value.service === service
     try {
       const rights = await this.#authorize(service, token)
-      // With newer permissions, an outdated list could drop a service that the sidecar still serves.
+      // Retry if the registration has changed. Checking a stale `additional_proxy_ids` list against newer permissions
+      // could drop a service that the sidecar still serves.
       return additionalProxyIds(service) === undefined || isCurrent() ? rights : undefined
     } catch (error) {
       if (isCurrent()) throw error

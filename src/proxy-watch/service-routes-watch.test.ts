@@ -1,5 +1,5 @@
 /**
- * Tests which upstreams of a sidecar follow the routes of Services, and what a change of routes leaves untouched.
+ * Tests which upstreams of a sidecar use Gateway API routes, and what a change of routes leaves untouched.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -141,7 +141,8 @@ test('an explicit upstream follows routes, and the routes of other services do n
   })
   const config = await configOf('machine-')
   assert.deepEqual(config.Upstreams.map(routeOf), [undefined, 'HTTPRoute/shop/a'])
-  // The built-in sidecar gets no routes: it must keep the port's protocol, and report the key.
+  // The built-in sidecar gets no routes: it must keep the port's protocol, and report `gateway_api_routes` as
+  // unsupported.
   const { Protocol, Config } = config.Upstreams[1]!
   assert.deepEqual([Protocol, Config['gateway_api_routes']], ['tcp', ['HTTPRoute/shop/a']])
   await write((tx) => tx.putKubernetesRoute(route('HTTPRoute/shop/b', { Service: 'db', Record: 'db' })))

@@ -37,7 +37,10 @@ interface PortTable {
   readonly queries: readonly UpstreamQuery[]
 }
 
-/** The routed copies of upstreams by ID, memoized by the table, the upstream and the backends' upstreams. */
+/**
+ * Cache of upstreams with a route table applied. Keyed by the table, the original upstream and the backend upstreams,
+ * and then by upstream ID.
+ */
 const routedUpstreams = new IdentityMemo<Map<string, ResolvedUpstream>>()
 
 /** The watches for the routes of one group of sidecars. */
@@ -45,7 +48,10 @@ export class ServiceRoutesWatch {
   readonly #factory: WatchFactory
   readonly #routed: StateWatch<readonly string[]>
   readonly #tables = new WatchMap<StateWatch<readonly PortTable[]>>()
-  /** Keeps a backend's query, and so its upstream, unchanged while only the routes that refer to it change. */
+  /**
+   * Reuses a backend's query object if its content is unchanged, so that editing a route does not rebuild the backend's
+   * upstream.
+   */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
   readonly #backends: UpstreamWatch
 
@@ -106,7 +112,8 @@ function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readon
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)
     if (!parent.ClusterSet && (isOverridden || !record)) return []
     const { routes: Routes, queries } = compileRoutes(records, resolve)
-    // A redirect keeps the port that the client dialed, which an explicit upstream does not share with the Service.
+    // `Port: 0` makes redirects keep the port that the client dialed. With an explicit upstream, that port differs from
+    // the Service's port.
     return { parent, record, queries, table: { Routes, Port: 0, IsTls: false, Untimed: true } }
   })
 }

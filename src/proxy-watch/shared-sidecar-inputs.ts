@@ -1,6 +1,6 @@
 /**
- * Watches the inputs that sidecars share if their registrations have the same service, upstreams and modes. Usually all
- * sidecars of one service do.
+ * Watches the inputs that sidecars share if their registrations have the same service, upstreams and modes. All
+ * sidecars of one service usually share these inputs.
  *
  * Each input and what it depends on:
  * - defaults: the registration, proxy-defaults, service-defaults
@@ -144,7 +144,7 @@ export class SharedSidecarInputs implements WatchHandle {
     this.#leafs = new LeafWatch(factory)
   }
 
-  /** @throws CA_NOT_READY until the CA is initialized */
+  /** Returns the current inputs. Throws CA_NOT_READY until the CA is initialized. */
   get(): Promise<SharedInputs> {
     return this.#building.get(() => this.#build())
   }

@@ -61,6 +61,8 @@ export class SidecarWatch {
   }
 
   /**
+   * Builds the sidecar's proxy config.
+   *
    * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
    */
   async build({
@@ -128,7 +130,10 @@ export class SidecarWatch {
     return use.part
   }
 
-  /** The protocol in service-defaults matters on its own only if it has to override the protocol of a port. */
+  /**
+   * Returns the protocol in service-defaults. It is needed only to override a port's protocol, so it is watched only if
+   * a port declares a protocol.
+   */
   #protocolOf(proxy: NodeService): string {
     if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== '')) this.#protocol ??= this.#factory.table()
     return this.#protocol?.get([proxy], (tx) => serviceProtocolOf(tx, proxy)) ?? ''

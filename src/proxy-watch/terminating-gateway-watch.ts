@@ -72,7 +72,7 @@ export class TerminatingGatewayWatch {
     this.#leafs = new LeafWatch(factory)
   }
 
-  /** @throws CA_NOT_READY until the CA is initialized */
+  /** Builds the gateway's proxy config. Throws CA_NOT_READY until the CA is initialized */
   async build({ node, service: proxy }: ServiceInstance): Promise<TerminatingGatewayConfig> {
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')

@@ -179,7 +179,7 @@ test('a service keeps its cluster IP when a redirect or an empty subset routes i
 })
 
 const PEER = '10.1.0.2'
-/** Registers web's sidecar as that of a pod, a peer of it, and their Service. */
+/** Registers web's sidecar as a pod's sidecar, plus a second web pod and their Kubernetes Service. */
 const putPeers = (write: World['write'], record: Partial<KubernetesService>, Config = {}) =>
   write((tx) => {
     const proxy = { Mode: 'transparent', LocalServicePort: 8080, Config } as const

@@ -41,7 +41,7 @@ export class TransparentWatch {
     this.#factory = factory
   }
 
-  /** @returns undefined if the sidecar is not in transparent proxy mode */
+  /** Returns the implicit upstreams, or undefined if the sidecar is not in transparent proxy mode */
   async get(context: UpstreamContext): Promise<ImplicitUpstreams | undefined> {
     if (!isTransparent(context)) {
       this.end()

@@ -1,14 +1,14 @@
 /**
- * Records the roots, issuers and leaf certificates that each proxy of this server has applied. The primary rotates a CA
- * only as far as the proxies have followed (trust-report.ts).
+ * Records the roots, issuers and leaf certificates that each proxy of this server has applied. The primary datacenter
+ * advances a CA rotation only after the proxies have applied the current step (trust-report.ts).
  */
 import type { Clock, Timer } from '#base'
 import { inboundServices, type ProxyConfig, type ProxyIssuerPolicy, type ProxyLeaf } from '#mesh'
 
-/** How long a proxy still counts after its last stream or request, because it may be about to reconnect. */
+/** How long a disconnected proxy stays in the ledger, in case it reconnects. */
 export const RECONNECT_MS = 10_000
 
-/** The trust material of one proxy. */
+/** The CA roots, issuer policy and leaf certificates that one proxy currently uses. */
 export interface AppliedTrust {
   readonly roots: readonly string[]
   readonly policy: ProxyIssuerPolicy | null
@@ -17,7 +17,10 @@ export interface AppliedTrust {
   readonly checksIssuers: boolean
 }
 
-/** One xDS stream, or one request of a built-in sidecar. */
+/**
+ * Records in the ledger which config a proxy uses. A session lasts for one xDS stream, or for one request of a built-in
+ * sidecar.
+ */
 export interface TrustSession {
   /** Records that the proxy uses this config. */
   applied(config: ProxyConfig, checksIssuers: boolean): void
@@ -40,7 +43,7 @@ export class TrustLedger {
   readonly #clock: Clock
   /** One entry per session, because the old and the new process of a proxy may be connected at the same time. */
   readonly #entries = new Set<Entry>()
-  /** The entries without a session, by proxy. The proxy's next session continues with its entry. */
+  /** The entries of disconnected proxies, keyed by node and proxy ID. A proxy that reconnects reuses its entry. */
   readonly #disconnected = new Map<string, Entry>()
   #onChange = () => {}
   #isClosed = false
@@ -49,7 +52,7 @@ export class TrustLedger {
     this.#clock = clock
   }
 
-  /** Sets the one listener. */
+  /** Sets the change listener, replacing any previous listener. */
   onChange(listener: () => void): void {
     this.#onChange = listener
   }
@@ -58,7 +61,9 @@ export class TrustLedger {
     for (const { id, trust } of this.#entries) if (trust) yield { id, trust }
   }
 
-  /** Call this only for an authorized proxy, because a proxy that lags behind delays rotations. */
+  /**
+   * Opens a session for a proxy. Authorize the proxy first, because any proxy in the ledger can delay a CA rotation.
+   */
   open(id: string, node: string): TrustSession {
     const key = JSON.stringify([node, id])
     const entry = this.#disconnected.get(key) ?? { key, id, trust: undefined, expiry: undefined }

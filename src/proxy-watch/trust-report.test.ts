@@ -1,5 +1,6 @@
 /**
- * What a server reports of its proxies' roots, issuers and leaves, as proxies connect, lag behind and disconnect.
+ * Tests a server's report of its proxies' roots, issuers and leaf certificates, as proxies connect, lag behind and
+ * disconnect.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

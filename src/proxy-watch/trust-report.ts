@@ -1,5 +1,6 @@
 /**
- * Summarizes the trust ledger as this server's ProxyTrustReport, and signals when the summary changes.
+ * Summarizes which roots, issuers and certificates this server's proxies use (trust-ledger.ts) in a ProxyTrustReport,
+ * and signals when the summary changes.
  */
 import { X509Certificate } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
@@ -12,13 +13,14 @@ import { readIssuerPolicy } from './issuer-policy.ts'
 import type { AppliedTrust, TrustLedger } from './trust-ledger.ts'
 
 /**
- * How long a server that has just started waits for the registered proxies, some of which may never connect to it. This
- * exceeds the longest reconnect backoff of Envoy and of the built-in sidecar.
+ * How long after startup a server waits for registered proxies to reconnect before it marks its report complete. The
+ * wait is limited because some proxies may never connect to this server. The value exceeds the longest reconnect
+ * backoff of Envoy and of the built-in sidecar.
  */
 export const STARTUP_GRACE_MS = 15_000
 /** Changes that arrive together cause one pass over the ledger. */
 const DEBOUNCE_MS = 100
-/** Maximum number of proxies that a report names in each list. */
+/** Maximum number of proxies in each of a report's `Lagging` and `Unenforcing` lists. */
 const MAX_NAMED = 5
 const MAX_NAME_LENGTH = 128
 const KINDS_WITH_CERTIFICATES = ['connect-proxy', 'terminating-gateway', 'ingress-gateway', 'api-gateway']
@@ -28,7 +30,10 @@ export interface TrustReportSources {
   readonly state: State
   readonly clock: Clock
   readonly ledger: TrustLedger
-  /** The authority key IDs of the leaves that this server hands out, also to applications without a proxy. */
+  /**
+   * The authority key IDs of this server's cached leaf certificates, including those used by applications without a
+   * proxy.
+   */
   readonly cachedLeafKeyIds: () => Iterable<string>
   readonly onChange: () => void
 }
@@ -36,7 +41,7 @@ export interface TrustReportSources {
 /** Produces this server's report of its proxies, and calls `onChange` shortly after that report has changed. */
 export class ProxyTrustReporter {
   readonly #sources: TrustReportSources
-  /** Set until the proxies have had the time to reconnect. */
+  /** The timer of the startup grace period; undefined once that period is over. */
   #grace: Timer | undefined
   #debounce: Timer | undefined
   #unwatch = () => {}
@@ -93,7 +98,9 @@ export class ProxyTrustReporter {
     return this.#last
   }
 
-  /** Call this when a source other than the ledger and the state has changed. */
+  /**
+   * Schedules a new report. The ledger and the state store are already watched, so call this only for other changes.
+   */
   changed(): void {
     if (this.#debounce || this.#isStopped) return
     this.#debounce = this.#sources.clock.after(DEBOUNCE_MS, () => {
@@ -109,7 +116,10 @@ export class ProxyTrustReporter {
     for (const timer of [this.#grace, this.#debounce]) timer?.cancel()
   }
 
-  /** The grace period ends early once as many proxies are connected as the catalog has. */
+  /**
+   * Whether the startup grace period is over. It ends early once the number of connected proxies reaches the number in
+   * the catalog.
+   */
   #isComplete(connected: number): boolean {
     if (!this.#grace) return true
     const { value: registered } = this.#sources.state.read((tx) =>
@@ -122,14 +132,18 @@ export class ProxyTrustReporter {
   }
 }
 
-/** A service chooses its proxy's ID, and the primary rejects a whole report for one long or unprintable name. */
+/**
+ * Truncates and sanitizes a proxy ID. IDs are user input, and the primary datacenter rejects the whole report if one ID
+ * is too long or unprintable.
+ */
 const printable = (id: string) => id.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, '?')
 
 const subjectsOf = (policy: ProxyIssuerPolicy | null) => (policy?.Issuers ?? []).map(({ Subject }) => Subject)
 
 function issuersMissing(trust: AppliedTrust, current: ProxyIssuerPolicy | null): readonly string[] {
-  // A sidecar that ignores the policy prevents its enforcement. If such a sidecar connects later, it accepts every
-  // issuer of a trusted root, so new issuers need not wait for it.
+  // Older built-in sidecars ignore the issuer policy. Before enforcement starts, report all issuers as missing, which
+  // blocks enforcement. Afterwards, report none: such a sidecar accepts any issuer under a trusted root, so it need not
+  // delay a new issuer.
   if (!trust.checksIssuers) return current?.Enforced ? [] : subjectsOf(current)
   if (trust.policy === current) return []
   const known = subjectsOf(trust.policy)

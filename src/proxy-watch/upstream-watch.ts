@@ -88,7 +88,7 @@ export class UpstreamWatch {
   /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
   #tokenWarnings: readonly string[] = []
-  /** The services whose chain is a placeholder. */
+  /** The services whose discovery chain failed to compile and was replaced by a placeholder. */
   #invalid: readonly string[] = []
 
   constructor(factory: WatchFactory) {
@@ -183,7 +183,10 @@ export class UpstreamWatch {
   }
 }
 
-/** Adds the settings of the Kubernetes Service port, which the queries of implicit upstreams and of routes already have. */
+/**
+ * Adds the Kubernetes Service port's settings to a query. Not needed for implicit upstreams or route backends, whose
+ * queries already have them.
+ */
 function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): UpstreamQuery {
   const { name, datacenter, port } = query
   const remote = datacenter === here ? undefined : tx.federationStates.get(datacenter)
@@ -194,7 +197,10 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
   return { ...query, servicePort: record && explicitServicePort(record, port) }
 }
 
-/** @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty */
+/**
+ * Compiles an upstream's discovery chain.
+ * @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty
+ */
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
