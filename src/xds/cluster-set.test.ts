@@ -1,5 +1,6 @@
 /**
- * From exports to the Envoy resources of an import. test/netns/cluster-set-scenario.ts tests their effect on calls.
+ * Tests the Envoy resources generated for a ServiceImport. test/netns/cluster-set-scenario.ts tests their effect on
+ * calls.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,8 +1,9 @@
 /**
- * Adds the filter chains of a sidecar's further port groups, such as its additional services, to the public listener.
+ * Adds the filter chains of every InboundGroup after the first (for example, of additional services) to a sidecar's
+ * public listener.
  *
- * Each group is rendered as a listener of its own, and gets only its own service's extensions. A required extension
- * that fails therefore closes only the ports of that group.
+ * Each group is first rendered as a separate listener with only its own service's extensions, and then merged. A
+ * required extension that fails therefore closes only the ports of that group.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { SidecarConfig } from '#mesh'
@@ -15,7 +16,10 @@ import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import type { RenderContext } from './resources/render-context.ts'
 
-/** @param resources - the sidecar's resources, with the extensions of its own service already applied */
+/**
+ * Merges the additional port groups into the public listener.
+ * @param resources - the sidecar's resources, with the extensions of its primary service already applied
+ */
 export function withFurtherGroups(
   proxyConfig: SidecarConfig,
   resources: ProxyResources,
@@ -45,7 +49,7 @@ export function withFurtherGroups(
     const [listener] = listeners
     if (!listener) return []
     if (!hasSameFrame(listener, plain) && !hasSameFrame(listener, frame)) {
-      report(service, "an extension changes the whole listener, which only the sidecar's own service may do")
+      report(service, "only extensions of the sidecar's primary service may change listener-level fields")
       if (service.Extensions.some(({ Name, Required }) => Required && Name === 'builtin/property-override')) return []
     }
     return [
@@ -66,7 +70,7 @@ export function withFurtherGroups(
   }
 }
 
-/** Whether two listeners are equal apart from their filter chains and the selection among them. */
+/** Whether two listeners are equal apart from their filter chains and filter chain matching. */
 function hasSameFrame(a: Listener, b: Listener): boolean {
   const chainless = { filter_chains: [], filter_chain_matcher: {}, listener_filters: [] }
   return isDeepStrictEqual({ ...a, ...chainless }, { ...b, ...chainless })

@@ -1,9 +1,10 @@
 /**
- * Makes Envoy enforce the federation's issuer policy: a datacenter's CA speaks only for that datacenter's services.
+ * Makes Envoy enforce the federation's issuer policy: a datacenter's CA may sign certificates only for that
+ * datacenter's services.
  *
- * The checks are added to the finished resources, so that they also cover escape hatches and precede the filters of
- * extensions. Without a policy, the resources are unchanged. A revoked datacenter needs nothing here, because the proxy
- * config has a deny rule for it.
+ * The checks are added to the fully rendered resources, so that they also cover escape hatches and precede the filters
+ * of extensions. Without a policy, the resources are unchanged. A revoked datacenter needs nothing here, because the
+ * proxy config has a deny rule for it.
  */
 import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
 import { checksIssuers, httpIssuerFilter, L4_ISSUER_VERSION, networkIssuerFilters } from './resources/issuer-rbac.ts'

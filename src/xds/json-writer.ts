@@ -54,7 +54,7 @@ export class JsonWriter {
     this.#registry = registry
   }
 
-  /** @throws Error for an unknown field or invalid value */
+  /** Encodes a message as protobuf. Throws for an unknown field or invalid value */
   bytes(type: DescMessage, message: object): Uint8Array {
     const writer = new BinaryWriter()
     this.#members(writer, type, message)

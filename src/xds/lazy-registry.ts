@@ -8,7 +8,10 @@ import { nestedTypes } from '@bufbuild/protobuf/reflect'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { DescriptorNames, DescriptorSet } from '#codec'
 
-/** @param set - a FileDescriptorSet that includes all dependencies of its files */
+/**
+ * Creates a registry that parses descriptors on demand.
+ * @param set - a FileDescriptorSet that includes all dependencies of its files
+ */
 export function lazyRegistry(set: Buffer): Registry {
   const unread = new Map<string, Uint8Array>()
   /** Maps the full name of each top-level message to the name of the proto file that defines the message. */

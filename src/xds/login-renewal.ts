@@ -16,9 +16,15 @@ import {
   TOKEN_METADATA_KEY,
 } from './login-metadata.ts'
 
-/** Minimum time between two logins with the same credential. Envoy reconnects several times as often. */
+/**
+ * Minimum time between two logins with the same credential. Without it, each of Envoy's frequent reconnects would
+ * trigger a login.
+ */
 const LOGIN_INTERVAL_MS = 5_000
-/** Maximum number of remembered logins. Beyond it, only the auth method's own limit on concurrent logins applies. */
+/**
+ * Maximum number of recent logins that are cached for rate limiting. For credentials evicted from the cache, only the
+ * auth method's own limit on concurrent logins applies.
+ */
 const MAX_RECENT_LOGINS = 10_000
 
 interface RecentLogin {
@@ -34,11 +40,11 @@ export interface RenewalDependencies {
   readonly log: Logger
 }
 
-/** Replaces the lost tokens of a server's xDS streams. */
+/** Obtains a new ACL token for an xDS stream whose token no longer exists. */
 export class LoginRenewal {
   readonly #dependencies: RenewalDependencies
   readonly #warnings: LimitedLog
-  /** By the hash of the credential, oldest first. */
+  /** Recent logins, keyed by a hash of the credential, oldest first. */
   readonly #recent = new Map<string, RecentLogin>()
 
   constructor(dependencies: RenewalDependencies) {
@@ -46,7 +52,10 @@ export class LoginRenewal {
     this.#warnings = new LimitedLog(dependencies.log, dependencies.clock)
   }
 
-  /** Returns the call with a new token if its own is lost and its pod can log in; otherwise the call itself. */
+  /**
+   * If the call's ACL token is unknown, logs the pod in and returns a copy of the call with the new token. Returns the
+   * call unchanged if the token is valid or the login fails.
+   */
   async withValidToken(call: GrpcCall): Promise<GrpcCall> {
     if (call.metadata(LOGIN_BEARER_METADATA_KEY) === '' || (await this.#hasKnownToken(call))) return call
     const secret = await this.#recentLogin(call).secret
@@ -59,7 +68,8 @@ export class LoginRenewal {
       await this.#dependencies.endpoints.permissionsOf(call.metadata(TOKEN_METADATA_KEY), call.remote.address)
       return true
     } catch {
-      // A secondary asks the primary about an unknown token, so the error is not always "ACL not found".
+      // Treat any error as a lost token. A secondary datacenter looks up unknown tokens in the primary, so the error is
+      // not always "ACL not found".
       return false
     }
   }

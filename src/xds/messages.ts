@@ -55,7 +55,7 @@ export class MessageWriter {
     return new MessageWriter(lazyRegistry(Buffer.from(DESCRIPTORS, 'base64')))
   }
 
-  /** @throws XDS_MESSAGE_INVALID for an unknown field or invalid value */
+  /** Encodes a message as protobuf. Throws XDS_MESSAGE_INVALID for an unknown field or invalid value */
   bytes<N extends MessageName>(name: N, message: Message<N>): Uint8Array {
     return this.#with(name, (schema) => this.#writer.bytes(schema, message))
   }

@@ -61,7 +61,8 @@ const withRequiredOnly = <T extends Pick<SidecarConfig, 'Extensions'>>(config: T
 
 function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources {
   const resources = withUserSettings(proxyConfig, settings, context)
-  // The fallback keeps these logs: removing a listener's own log would drain all of its filter chains.
+  // Denial logs are kept even in the fallback after a NACK, because removing a listener-level access log would drain
+  // all of the listener's filter chains.
   const logged = context.envoy.reports ? withDenialLogs(proxyConfig, resources) : resources
   return withIssuerChecks(proxyConfig, logged, context.envoy)
 }

@@ -130,7 +130,7 @@ function withoutParsedTags({ stats_config: stats, ...rest }: Json): Json {
   return { ...rest, stats_config: { ...more, ...(tags && { stats_tags: tags.filter((tag) => !('regex' in tag)) }) } }
 }
 
-/** The user's sinks, which come before that of the traffic reports. */
+/** The user's sinks, which come before the sink for traffic reports. */
 const sinksOf = (config: Json, environment = {}) =>
   buildBootstrap({ ...FRONT, config, environment }).stats_sinks?.slice(0, -1)
 

@@ -51,7 +51,7 @@ export interface BootstrapOptions {
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
   readonly server: XdsServer
-  /** How the server logs the proxy in again if its token is lost. */
+  /** Auth method settings with which the server can get a new ACL token for the proxy if the original token is lost. */
   readonly login?: ProxyLogin
   /**
    * The address of Envoy's admin interface, or the path of its Unix socket. Only the user that runs Envoy can open that
@@ -261,8 +261,9 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
 }
 
 /**
- * Keeps the reports off the xDS stream's connection. A server of `1fa59881` holds the buffers of each report that it has
- * refused until the connection closes. After 100 it accepts no further stream there, and after 200 it ends the xDS stream.
+ * Sends traffic reports on a different connection from the xDS stream. Older servers (commit `1fa59881`) retain the
+ * buffers of each rejected report until its connection closes. After 100 reports they accept no new stream on that
+ * connection, and after 200 they close the xDS stream.
  */
 const CONNECTION_PER_STREAM = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 

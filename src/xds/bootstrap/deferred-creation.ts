@@ -8,20 +8,20 @@ type Fields = Pick<Message<'envoy.config.bootstrap.v3.Bootstrap'>, 'deferred_sta
 
 /**
  * Makes Envoy create a cluster's traffic statistics, and each worker's load balancer, on first use. Envoy already has
- * the cluster's configuration by then, so no call depends on a server.
+ * the cluster's configuration by then, so the first call does not wait for the xDS server.
  */
 export const DEFERRED_CREATION: Fields = {
   deferred_stat_options: { enable_deferred_creation_stats: true },
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
 
-/** Whether a proxy's `Config` is that of a namespaced pod's sidecar. */
+/** Whether a proxy's `Config` belongs to the sidecar of a pod that uses namespace-qualified service names. */
 export const isNamespacedSidecar = (config: Readonly<Record<string, unknown>>): boolean =>
   Array.isArray(config[ADDITIONAL_PROXIES_CONFIG])
 
 /**
- * Only the sidecars of namespaced pods defer creation. Alerts on other proxies may rely on the statistics of unused
- * clusters.
+ * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. For
+ * other proxies, existing alerts may rely on the stats of unused clusters.
  */
 export const deferredCreation = (config: Readonly<Record<string, unknown>>): Fields =>
   isNamespacedSidecar(config) ? DEFERRED_CREATION : {}

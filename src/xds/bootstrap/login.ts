@@ -2,29 +2,34 @@
  * Makes Envoy send its pod's current ServiceAccount token with each xDS stream, so that the server can log the pod in
  * again if the ACL token in the bootstrap is lost (login-renewal.ts).
  *
- * The kubelet replaces the token file before the token expires. Envoy can follow it in two ways, and neither puts the
- * token in config dumps:
+ * The kubelet replaces the token file before the token expires. Envoy can pick up the new token in two ways, and
+ * neither puts the token in config dumps:
  *
  * - The credential injector watches the file. Envoy needs two inotify instances for that, and aborts without them.
  * - A Lua filter reads the file for each stream. At exit, Envoy frees the Lua state before it resets the open streams,
- *   and so ends with a segmentation fault, whatever the script does.
+ *   and so crashes with a segmentation fault, whatever the script does.
  */
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, LOGIN_METHOD_METADATA_KEY } from '../login-metadata.ts'
 import { typed } from '../messages.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 import { luaString } from './merged-metrics.ts'
 
-/** A longer file is not sent, because the server would reject the stream for the size of its metadata. */
+/**
+ * Maximum size of the token file. A larger token is not sent, because the server would reject the stream's metadata as
+ * too large.
+ */
 const MAX_BEARER_BYTES = 8_192
 const SECRET_NAME = 'hanse_login'
 
-/** How a pod logs in. */
+/** The settings for a pod's login to an ACL auth method. */
 export interface ProxyLogin {
   readonly method: string
   readonly meta: Readonly<Record<string, string>>
   /** The path of the ServiceAccount token, as Envoy sees it. */
   readonly bearerTokenFile: string
-  /** The path of a file with `loginSecret()`. If absent, Envoy reads the token with Lua. */
+  /**
+   * The path of the SDS file that contains the output of `loginSecret()`. If absent, Envoy reads the token with Lua.
+   */
   readonly secretFile?: string
 }
 
@@ -35,12 +40,15 @@ export const loginMetadata = ({ method, meta }: ProxyLogin) => [
 ]
 
 /**
- * Whether the credential injector can send a token file. It sends the file as it is, and Envoy 1.36 opens no stream at
- * all if the file ends with a newline.
+ * Whether a token file's content is usable with Envoy's credential injector. The injector sends the content verbatim,
+ * and Envoy 1.36 opens no stream at all if the file ends with a newline.
  */
 export const isInjectableToken = (text: string): boolean => text.length <= MAX_BEARER_BYTES && /^[\w.-]+$/.test(text)
 
-/** Returns the SDS response that names the token file. Envoy watches only the files of secrets that come from SDS. */
+/**
+ * Returns the SDS response that points to the token file. Envoy watches a secret's file for changes only if the secret
+ * comes from SDS.
+ */
 export const loginSecret = ({ bearerTokenFile }: ProxyLogin): object => ({
   resources: [
     typed('envoy.extensions.transport_sockets.tls.v3.Secret', {
@@ -50,7 +58,10 @@ export const loginSecret = ({ bearerTokenFile }: ProxyLogin): object => ({
   ],
 })
 
-/** Returns an upstream HTTP filter for the xDS cluster. If the token is unreadable, the stream opens without it. */
+/**
+ * Returns the upstream HTTP filter that adds the ServiceAccount token to each stream to the xDS server. If the token is
+ * unreadable, the stream opens without it.
+ */
 export const loginFilter = ({ bearerTokenFile, secretFile }: ProxyLogin): HttpFilter =>
   secretFile === undefined ? luaFilter(bearerTokenFile) : credentialInjector(secretFile)
 

@@ -71,7 +71,7 @@ const COLLECTOR_SINK: StatsSink = {
   }),
 }
 
-/** Envoy does not resolve host names in sink addresses. */
+/** Parses a sink's URL. A UDP sink needs an IP address, because Envoy does not resolve host names for sinks. */
 function sinkAddress(settings: BootstrapSettings, key: string): Address | undefined {
   const url = settings.url(key)
   if (url === undefined) return undefined

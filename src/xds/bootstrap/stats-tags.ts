@@ -57,16 +57,23 @@ export function extractedStatsTags({ omitDeprecated }: { readonly omitDeprecated
 const LABEL = '[^.]+'
 const PREFIX = `(?:${LABEL}~)?`
 const SUBSET = String.raw`(?:${LABEL}\.)?`
-/** From the service to the namespace `default`. The name of an external destination has one more label. */
+/**
+ * Matches a cluster name from the service label through the `default` namespace label. An external destination has one
+ * extra label.
+ */
 const SERVICE = String.raw`${LABEL}\.(?:${LABEL}\.){0,2}?default\.`
-/** A datacenter may have the name of a routing type. */
+/**
+ * Ensures that only the last `internal` or `query` label is read as the routing type, because a datacenter may have
+ * either name.
+ */
 const LAST_ROUTING = String.raw`(?!\.(?:internal|query)\.)`
 const ROUTING = `(?:internal|query)${LAST_ROUTING}`
 const AFTER_SERVICE = String.raw`\.(?:${LABEL}\.)??default\.${LABEL}\.${ROUTING}\.`
 
 /**
- * Like TARGET, for the cluster names that Hanse generates. Literal labels end the backtracking early, and only two
- * regexes read the long trust domain. Envoy removes from a metric's name whatever the first group of any regex matches.
+ * Faster versions of the TARGET regexes, which match only the cluster names that Hanse generates. Literal labels stop
+ * backtracking early, and only two regexes read the long trust domain. Envoy removes from a metric's name whatever the
+ * first group of any regex matches.
  */
 const FAST_TARGET: Readonly<Record<string, string>> = {
   custom_hash: String.raw`((?:(${LABEL})~)?${SERVICE}${LABEL}\.${ROUTING}\.)`,
@@ -81,16 +88,17 @@ const FAST_TARGET: Readonly<Record<string, string>> = {
 }
 
 /**
- * The extracted tags for a proxy that may have thousands of clusters. Envoy runs the regexes with the slow
- * `std::regex` whenever it creates a statistic. The deprecated tags are omitted, as are a cluster's partition and all
- * peers, which Hanse does not have.
+ * Returns cheaper tag extractors, for a proxy that may have thousands of clusters. Envoy runs the regexes with the slow
+ * `std::regex` whenever it creates a statistic. Omits the deprecated tags. Also omits the destination partition tag and
+ * the peer tags, because Hanse has neither partitions nor peers.
  */
 export function fastStatsTags(): TagSpecifier[] {
   const destination = Object.entries(FAST_TARGET).map(([part, expression]) => ({
     regex: `${CLUSTER}${PASSTHROUGH_PREFIX}${expression}`,
     tag_name: `consul.destination.${part}`,
   }))
-  // Envoy tries a regex on every statistic unless the regex starts with a literal label.
+  // Use separate regexes for `tcp` and `http`, because Envoy tries a regex on every statistic unless the regex starts
+  // with a literal label.
   const upstream = Object.entries(UPSTREAM)
     .filter(([part]) => part !== 'peer')
     .flatMap(([part, regex]) =>

@@ -25,7 +25,7 @@ export const watchServers = (endpoints: Endpoints): GrpcHandler =>
         const Address = (Wan && Node.TaggedAddresses?.['wan']) || Node.Address
         return [{ ID: Node.ID, Address, Version: (Service?.Meta?.['version'] ?? '').replace(/[^\d.].*$/, '') }]
       })
-      // A server that has just started is not in the catalog yet.
+      // Do not send an empty list: a server that has just started is not in the catalog yet.
       return Servers.length === 0 ? undefined : WatchServersResponse.encode({ Servers })
     },
   )

@@ -41,8 +41,8 @@ const MAX_CDS_IN_FLIGHT = 128
 const MAX_LDS_RDS_IN_FLIGHT = 4
 
 /**
- * Sends each secret with files in a response of its own, after the others. Envoy rejects missing files only once, so
- * bisecting a larger response would not find the secret.
+ * Picks the secrets for the next response: first all inline secrets, then one file-based secret per response. Envoy
+ * NACKs a missing file only once, so bisecting a larger response could not identify the invalid secret.
  */
 function nextSecrets(unsent: readonly EncodedResource[]): readonly EncodedResource[] {
   const inline = unsent.filter(({ readsFiles }) => !readsFiles)
@@ -193,7 +193,7 @@ export class DeltaStream {
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
-  /** Whether Envoy kept secrets from an earlier stream that this stream has not replaced. */
+  /** Whether Envoy still uses any secret that it received on an earlier stream. */
   get hasEarlierSecrets(): boolean {
     const [name] = this.#subscriptions.get('secrets')?.initialNames ?? []
     return name !== undefined
@@ -205,7 +205,8 @@ export class DeltaStream {
    */
   get hasAckedTrust(): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', 'listeners', 'routes'])
-    // A gateway's own certificate file may be missing, which must not delay a rotation of the mesh CA.
+    // Consider only NACKs of mesh secrets, so that a gateway's missing certificate file does not delay a mesh CA
+    // rotation.
     const rejected = [...(this.#subscriptions.get('secrets')?.rejections.keys() ?? [])]
     return !isBusy && this.#subscriptions.has('listeners') && !rejected.some(isMeshSecret)
   }
@@ -311,8 +312,8 @@ export class DeltaStream {
   }
 
   /**
-   * When Envoy receives a cluster or listener, Envoy waits for the corresponding EDS or RDS resources, even if it
-   * already has those resources.
+   * Marks the EDS or RDS resources of these clusters or listeners to be sent again. Envoy waits for them after each
+   * cluster or listener update, even if it already has them.
    */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_KIND[kind]
@@ -351,7 +352,8 @@ export class DeltaStream {
     const isPending = kind !== 'secrets' && this.#policy.pending.has(name) && !all[kind].get(name)?.enforces
     if (isPending && subscription.has(name)) return undefined
     const isMissing = isPending || !all[kind].has(name)
-    // A cluster that is still in use may be warming, and must not become active without its endpoints.
+    // Fall back to the last version of a removed or pending resource. A cluster that is still in use may be warming,
+    // and must not become active without its endpoints.
     const last = isMissing && (isPending || kind === 'endpoints') ? subscription.leaving.get(name) : undefined
     if (last && !subscription.isRejected(last)) return last
     if (last) subscription.leaving.delete(name)

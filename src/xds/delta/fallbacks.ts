@@ -15,7 +15,9 @@ import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, F
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
-/** How long a search for invalid parts may leave stale intentions in effect. */
+/**
+ * How long stale intentions may stay in effect while the server bisects a NACKed resource to find its invalid parts.
+ */
 export const SEARCH_TIMEOUT_MS = 400
 
 /** The desired state of a proxy. */

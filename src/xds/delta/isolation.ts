@@ -32,7 +32,10 @@ interface Variant {
   readonly outcome: string
 }
 
-/** The versions of a resource from which the variants of its parts are taken. */
+/**
+ * The versions of a NACKed resource. If a part of `wanted` is invalid, the other versions supply replacements for that
+ * part.
+ */
 export interface Versions {
   readonly wanted: EncodedResource
   /** The desired version without access logs and optional extensions. */
@@ -43,7 +46,10 @@ export interface Versions {
   readonly keepsLastGood: boolean
 }
 
-/** A probe, and the callback that records Envoy's response. */
+/**
+ * A probe listener that tests whether Envoy accepts some parts of a resource, and the callback that records Envoy's
+ * response.
+ */
 export interface Trial {
   readonly probe: EncodedResource
   /**

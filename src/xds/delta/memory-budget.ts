@@ -32,7 +32,7 @@ interface Client {
   readonly accounts: Set<Account>
 }
 
-/** One stream's share of a budget. */
+/** Tracks one xDS stream's usage of a MemoryBudget. */
 export interface Account {
   readonly bytes: number
   /**

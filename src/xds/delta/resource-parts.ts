@@ -231,7 +231,8 @@ export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResourc
   const routes: RouteConfiguration = resource
   const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
     stat_prefix: PROBE_LISTENER,
-    // The default of `validate_clusters` differs between inline and RDS routes.
+    // `validate_clusters` defaults to true for inline routes. Use the RDS default, so that the probe is validated like
+    // the real resource.
     route_config: { validate_clusters: false, ...routes },
     http_filters: [
       { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },

@@ -37,7 +37,7 @@ test('a stream fails with UNAVAILABLE if the server began to shut down while the
   assert.equal(proxies.count, 0)
 })
 
-/** The length-delimited fields of a protobuf message with one number. */
+/** Returns all length-delimited values of one field number in a protobuf message. */
 function fieldsOf(message: Uint8Array, wanted: number): Buffer[] {
   const reader = new BinaryReader(message)
   const found: Buffer[] = []

@@ -399,7 +399,7 @@ class DeltaSession {
     else if (this.#stream.hasEarlierSecrets) this.#trust.resumed()
   }
 
-  /** NACKed resources have their own retry timer, which config updates do not postpone. */
+  /** Schedules a retry of NACKed resources. Config updates do not postpone the retry. */
   #scheduleResend(): void {
     if (this.#resend || !this.#stream.hasNacks) return
     this.#resend = this.#dependencies.clock.after(this.#resendMs, () => {

@@ -132,9 +132,8 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
     const { resources, removed } = response
-    // An updated EDS cluster counts as unusable until Envoy ACKs it, because the cluster finishes warming within a
-    // round trip. An updated DNS cluster stays usable: the new version may never finish warming, and the old version
-    // keeps serving.
+    // Other resources wait for the ACK of an updated EDS cluster, because it warms within one round trip. They do not
+    // wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)
@@ -161,7 +160,10 @@ export class Subscription {
     for (const name of removed) this.accepted.delete(name)
   }
 
-  /** @returns the rejected resource, if the response contained no other resource and the rejection is new */
+  /**
+   * Records a NACK.
+   * @returns the rejected resource, if the response contained no other resource and the rejection is new
+   */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
     // Envoy may have applied any part of the response.
     for (const name of removed) {

@@ -18,7 +18,7 @@ export interface EncodedResource {
    * denied.
    */
   readonly enforces: boolean
-  /** Whether the resource is a secret whose files Envoy reads. */
+  /** Whether the resource is a secret that Envoy loads from files. */
   readonly readsFiles?: boolean
 }
 

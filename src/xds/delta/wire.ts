@@ -20,7 +20,7 @@ export interface EnvoyNode {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
-  /** Set if Envoy's bootstrap reports traffic, and Envoy was built with the extensions that log denials. */
+  /** Set if Envoy's bootstrap enables traffic reports, and Envoy was built with the extensions that log denials. */
   readonly reports?: true
 }
 
@@ -155,12 +155,16 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
         2: (facts) => (tls = structText(facts.bytes(), 'ssl.version')),
       }),
   })
-  // The search reads the whole Node, so it must not run for each of any number of metadata fields.
+  // hasExtensions() scans the whole Node, so call it once here rather than in the metadata handler above, which runs as
+  // often as the client repeats that field.
   reports &&= hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
   return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls, ...(reports ? { reports } : {}) }
 }
 
-/** Searching a Node for the names is much faster than decoding its hundreds of extensions. */
+/**
+ * Whether an encoded Node lists all of these extensions. A byte search is much faster than decoding the Node's hundreds
+ * of extensions.
+ */
 const hasExtensions = (node: Uint8Array, names: readonly string[]): boolean =>
   names.every((name) => Buffer.from(node.buffer, node.byteOffset, node.length).includes(name))
 

@@ -16,8 +16,9 @@ import { deniedCall, type InboundFacts } from './inbound-denials.ts'
 import { type LogEntry, readLogMessage } from './log-entries.ts'
 
 /**
- * How many bytes of logs the server decodes per second; an entry has about 700. Above `total`, each service still gets
- * `floor`. The server drops the rest instead of reading slowly, because Envoy would buffer it.
+ * Rate limits for decoding denial logs, in bytes per second. One entry is about 700 bytes. Each service may use
+ * `perService`, or only `floor` once the server has reached `total`. Excess messages are dropped, because backpressure
+ * would make Envoy buffer them.
  */
 export const LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 << 20, floor: 64 << 10 }
 
@@ -44,7 +45,7 @@ function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
   return [service, ...additional].map(({ Proxy: own }) => own.DestinationServiceName)
 }
 
-/** Turns the messages of access log streams into samples. */
+/** Converts Envoy's gRPC access log messages into traffic samples that count denied calls. */
 export class DenialCollector {
   readonly #dependencies: DenialDependencies
   readonly #addresses: DeniedAddresses
@@ -63,7 +64,7 @@ export class DenialCollector {
       metrics.count('hanse.traffic.denial_logs_dropped')
       return
     }
-    // A client that keeps retrying fills a message with equal entries, which are evaluated once.
+    // Group identical entries and evaluate each group once, because a retrying client produces many duplicates.
     const alike = Map.groupBy(readLogMessage(message), (entry) => JSON.stringify(entry))
     const counted = state.read((tx) => {
       const facts = this.#factsOf(tx, proxy)

@@ -1,12 +1,13 @@
 /**
- * The gRPC access logs with which Envoy tells its server about denied calls. Envoy's statistics count denials too, but
- * do not name the caller. Filters keep allowed calls out of the logs.
+ * The gRPC access logs through which Envoy reports denied calls to the Hanse server. Envoy's statistics count denials
+ * too, but do not identify the caller. Filters keep allowed calls out of the logs.
  *
- * | denial | what Envoy does | log |
+ * | denial | what Envoy does | logged by |
  * |---|---|---|
- * | HTTP | The RBAC filter responds with 403 | of the connection manager |
- * | TCP | The TLS handshake fails (caller-sans.ts), or the RBAC filter closes the connection | of the inbound listener |
- * | in a transparent proxy | The address has no upstream, so the connection is passed through or closed | of the outbound listener |
+ * | HTTP | The RBAC filter responds with 403 | the connection manager |
+ * | TCP | The TLS handshake fails (caller-sans.ts), or the RBAC filter closes the connection | the inbound listener |
+ * | in a transparent proxy | The address has no upstream, so the connection is passed through or closed | the outbound
+ * listener |
  *
  * The logs depend on no intention and contain no token, so they never cause a listener update.
  */
@@ -22,9 +23,9 @@ import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
 
-/** How the details of a request or connection begin if an RBAC filter denied it. */
+/** Prefix of Envoy's response code details or connection termination details after an RBAC denial. */
 export const RBAC_DENIAL = 'rbac_access_denied'
-/** Part of the failure reason of a handshake in which Envoy rejected the client's certificate. */
+/** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
 export const HANDSHAKE_DENIAL = 'CERTIFICATE_VERIFY_FAILED'
 /** The size of a TLS alert, which is all that a sidecar sends to a client that speaks plaintext. */
 const TLS_ALERT_BYTES = 7
@@ -48,7 +49,10 @@ const cel = (expression: string): LogFilter => ({
   },
 })
 
-/** This filter runs for every request, so it is a lookup in the metadata instead of an expression. */
+/**
+ * Logs requests that RBAC denied. The log filter runs for every request, so it uses a metadata lookup instead of a
+ * slower CEL expression.
+ */
 const DENIED_REQUESTS: AccessLog = {
   name: 'hanse_denials',
   filter: {
@@ -64,16 +68,22 @@ const DENIED_REQUESTS: AccessLog = {
   typed_config: typed('envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig', { common_config }),
 }
 
-/** An absent attribute is an error in CEL. `||` ignores it if the other side is true, and Envoy logs nothing for it. */
+/**
+ * Logs connections that were denied in the TLS handshake or by RBAC. Reading an absent attribute is a CEL error, which
+ * is harmless here: `||` is still true if the other operand is true, and otherwise Envoy does not log the connection.
+ */
 const DENIED_CONNECTIONS = connectionLog(
   cel(
     `connection.transport_failure_reason.contains('${HANDSHAKE_DENIAL}') || ` +
       `connection.termination_details.startsWith('${RBAC_DENIAL}')`,
   ),
 )
-/** Connections without a filter chain, if the proxy allows only mesh destinations. */
+/** Logs outbound connections that match no filter chain, which happens if the proxy allows only mesh destinations. */
 const UNMATCHED_CONNECTIONS = connectionLog({ response_flag_filter: { flags: ['NR'] } })
-/** Nothing answers at a virtual IP, and the sidecar behind a ClusterIP rejects plaintext. */
+/**
+ * Logs passthrough connections that received at most a TLS alert. This is how a denied call looks from the client:
+ * nothing listens on a virtual IP, and the sidecar behind a ClusterIP rejects plaintext.
+ */
 const UNANSWERED_CONNECTIONS = connectionLog(cel(`response.size <= ${TLS_ALERT_BYTES}`))
 
 const logging = <T extends object>(config: T, log: AccessLog): T => ({
@@ -107,6 +117,9 @@ function withLogs(listener: Listener): Listener {
   }
 }
 
-/** Adds the logs to the finished resources of an Envoy that reports, so that they also cover escape hatches. */
+/**
+ * Adds the denial logs for an Envoy with traffic reports enabled. Runs on the fully rendered resources, so that
+ * escape-hatch listeners get the logs too.
+ */
 export const withDenialLogs = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
   enforcesIntentions(config) ? { ...resources, listeners: resources.listeners.map(withLogs) } : resources

@@ -1,6 +1,6 @@
 /**
- * Decides whether an entry in the access log of an inbound listener is a call that an intention denied. Envoy also
- * rejects certificates for other reasons, and no intention would allow those callers.
+ * Decides whether an entry in the access log of an inbound listener is a call that an intention denied. Certificates
+ * that Envoy rejected for other reasons are not counted, because adding an intention would not fix those calls.
  */
 import { foldCase } from '#base'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
@@ -14,7 +14,7 @@ export interface InboundCall {
   readonly callerDatacenter: string
 }
 
-/** What the server knows about the reporting proxy and the mesh. */
+/** The mesh and proxy state that is needed to decide whether an access log entry is an intention denial. */
 export interface InboundFacts {
   readonly trustDomain: string
   readonly issuers: ProxyIssuerPolicy | null
@@ -23,13 +23,16 @@ export interface InboundFacts {
   readonly allowsConnection: (call: InboundCall) => boolean
 }
 
-/** The failure reasons with which newer Envoys tell a denied name from a certificate that no trusted CA has signed. */
+/**
+ * TLS failure reasons in newer Envoy versions: the SAN is not allowed, or the certificate is not signed by a trusted
+ * CA.
+ */
 const DENIED_NAME = /SAN.matcher/
 const UNTRUSTED_CHAIN = /X509_verify_cert/
 
 const withoutGeneration = (subject: string) => subject.replace(/\.\d+$/, '')
 
-/** Whether the issuer policy rejects a certificate, whatever the intentions say. */
+/** Whether the issuer policy rejects a certificate, regardless of intentions. */
 function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter: string): boolean {
   if (policy.RevokedDatacenters.includes(datacenter) || policy.RevokedSubjects.includes(issuer)) return true
   const own = policy.Issuers.filter(({ Datacenter }) => Datacenter === datacenter)
@@ -49,7 +52,8 @@ export function deniedCall(entry: LogEntry, facts: InboundFacts): InboundCall | 
   if (entry.details.startsWith(RBAC_DENIAL)) return call
   if (!entry.tlsFailure.includes(HANDSHAKE_DENIAL)) return undefined
   if (DENIED_NAME.test(entry.tlsFailure)) return call
-  // With enforced issuers, an L4 port does not trust a datacenter whose services are all denied (issuer-secrets.ts).
+  // An untrusted chain can be an intention denial only if issuers are enforced. An L4 port then stops trusting the CA
+  // of any datacenter whose services are all denied (issuer-secrets.ts).
   if (UNTRUSTED_CHAIN.test(entry.tlsFailure) && !issuers?.Enforced) return undefined
   // Envoy 1.36 does not say why it rejected the certificate, so the intentions must confirm the denial.
   return facts.allowsConnection(call) ? undefined : call

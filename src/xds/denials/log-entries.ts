@@ -8,10 +8,10 @@ import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
 
 /** Maximum entries in one message. Envoy sends a message once it has buffered 16 kB, which is about 100 entries. */
 export const MAX_LOG_ENTRIES = 1_000
-/** Longer texts are truncated. No valid SPIFFE ID, subject or address is as long. */
+/** Strings are truncated to this length, which exceeds any valid SPIFFE ID, subject or address. */
 const MAX_TEXT_BYTES = 1_024
 
-/** One request or connection that may have been denied. Absent texts are empty. */
+/** One request or connection that may have been denied. Missing fields are empty strings. */
 export interface LogEntry {
   readonly isHttp: boolean
   /** The first URI SAN of the certificate that the proxy presented. */

@@ -32,13 +32,13 @@ import { localRateLimit } from './rate-limit.ts'
 import { supportsWasm, wasm } from './wasm.ts'
 
 /**
- * A sidecar with its first group of ports.
+ * Describes a sidecar for applying Envoy extensions. Covers its upstreams and its first InboundGroup of ports.
  *
  * @param publicListener - the name of the inbound mTLS listener
  */
 export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: string): ExtendedProxy {
   const [group] = inboundGroups(proxyConfig)
-  // A required extension has nothing to protect on a listener that accepts nothing.
+  // Skip inbound extensions, even required ones, if the sidecar accepts no inbound traffic.
   const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
   return {
     extensions: proxyConfig.Extensions.filter((each) => hasInbound || directionsOf(each).includes('outbound')),
@@ -57,7 +57,10 @@ export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: stri
   }
 }
 
-/** A further group of a sidecar's ports. Its extensions may call the sidecar's upstreams, but do not change them. */
+/**
+ * Like extendedSidecar(), for an additional InboundGroup. The group's extensions may call the sidecar's upstreams, but
+ * cannot modify the upstreams' resources.
+ */
 export function extendedGroup(proxyConfig: SidecarConfig, group: InboundGroup): ExtendedProxy {
   const extensions = group.service.Extensions.filter((each) => directionsOf(each).includes('inbound'))
   const upstreams = extensions.length === 0 ? [] : allUpstreams(proxyConfig)
@@ -74,13 +77,19 @@ export function extendedGroup(proxyConfig: SidecarConfig, group: InboundGroup): 
   }
 }
 
-/** On a sidecar for a single service, extensions do not change the clusters of further L4 ports. */
+/**
+ * Returns the local application clusters that extensions may modify. A single-service sidecar excludes the clusters of
+ * secondary L4 ports.
+ */
 const extendedClusters = ({ service, ports }: InboundGroup): readonly string[] =>
   ports.filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || service.Public.Shared).map(portClusterName)
 
 const clusterSuffixOf = ({ service }: InboundGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
 
-/** On a gateway, the listeners and routes for traffic from outside the mesh count as inbound. */
+/**
+ * Describes a gateway for applying Envoy extensions. The listeners and routes for traffic from outside the mesh are
+ * treated as inbound.
+ */
 export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtendedProxy => ({
   extensions: Extensions,
   upstreams: Upstreams,

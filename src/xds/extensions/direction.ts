@@ -14,9 +14,11 @@ export function directionOf({ Arguments }: ProxyExtension, upstream: string): Di
   return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
 }
 
-/** Returns the directions of all resources that one of a proxy's own extensions changes. */
+/**
+ * Returns the traffic directions (inbound, outbound) that an extension modifies on the proxy where it is configured.
+ */
 export function directionsOf(configured: ProxyExtension): readonly string[] {
-  // The callers of a service apply its Lambda extension.
+  // The Lambda extension modifies the proxies of the service's callers, not the service's own proxy.
   if (configured.Name === 'builtin/aws/lambda') return []
   const read = configured.Name === 'builtin/property-override' ? parseExtension(configured) : undefined
   if (!read || 'problems' in read || read.extension.name !== 'builtin/property-override') {

@@ -25,7 +25,10 @@ type StatusCode = NonNullable<Message<'envoy.type.v3.HttpStatus'>['code']>
 const LOCAL_CLUSTER = 'local_ext_authz'
 const STAT_PREFIX = 'response'
 
-/** @param isRequired - whether to fail closed while the authorization service is unavailable */
+/**
+ * Creates the `builtin/ext-authz` extension.
+ * @param isRequired - whether to fail closed while the authorization service is unavailable
+ */
 export function extAuthz(
   { ListenerType, InsertOptions, Config }: ExtAuthzArguments,
   proxy: ExtendedProxy,

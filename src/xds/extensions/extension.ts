@@ -10,7 +10,7 @@ import { http2Options } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 import type { Direction } from './direction.ts'
 
-/** The view of a proxy that extensions need. */
+/** The information about a proxy that is needed to apply its Envoy extensions. */
 export interface ExtendedProxy {
   readonly extensions: readonly ProxyExtension[]
   /** All upstreams of the proxy. */
@@ -24,11 +24,14 @@ export interface ExtendedProxy {
   readonly protocol: string
   /** Whether upstreams can be AWS Lambda functions. */
   readonly supportsLambda: boolean
-  /** Keeps the clusters that extensions add apart from those of the proxy's other services. */
+  /**
+   * Suffix for the names of clusters that extensions add. It prevents name collisions when one sidecar serves several
+   * services.
+   */
   readonly clusterSuffix?: string
   /**
-   * Whether an inbound network filter also goes on L7 filter chains. Set where a port's own protocol would otherwise
-   * exempt the port from the service's extension.
+   * Whether an extension's inbound network filter is added to L7 filter chains as well as L4 chains. Without this, a
+   * port that declares an L7 protocol would bypass the extension.
    */
   readonly filtersL7Connections?: boolean
 }

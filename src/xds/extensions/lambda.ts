@@ -14,7 +14,10 @@ import { type Extension, insertBeforeTerminalFilter, withHttpFilters } from './e
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** @param upstreams - all upstreams that point to the function's service */
+/**
+ * Creates the `builtin/aws/lambda` extension from its arguments.
+ * @param upstreams - all upstreams that point to the function's service
+ */
 export function lambda(
   { ARN, PayloadPassthrough, InvocationMode, Region }: LambdaArguments,
   upstreams: readonly ResolvedUpstream[],

@@ -36,7 +36,10 @@ const MIN_ENVOY_VERSION = [1, 39]
 export const supportsWasm = (version: string, extension: ProxyExtension): boolean =>
   extension.EnvoyVersion !== '' || isVersionAtLeast(version, MIN_ENVOY_VERSION)
 
-/** @param isRequired - whether to fail closed while the module is not running */
+/**
+ * Creates the `builtin/wasm` extension from its arguments.
+ * @param isRequired - whether to fail closed while the module is not running
+ */
 export function wasm(
   { Protocol, ListenerType, PluginConfig }: WasmArguments,
   proxy: ExtendedProxy,

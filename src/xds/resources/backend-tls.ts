@@ -2,8 +2,9 @@
  * TLS from a gateway to an application (BackendTLSPolicy), inside the mTLS connection to the application's sidecar.
  *
  * An Envoy cluster has one layer of TLS, so the traffic passes through Envoy twice. A cluster with the application's TLS
- * connects to a listener on an abstract Unix socket, which forwards the bytes to the upstream's ordinary clusters. An
- * internal listener would need an extension in the bootstrap configuration, which running gateways do not have.
+ * connects to a listener on an abstract Unix socket, which forwards the bytes to the upstream's ordinary clusters.
+ * Envoy's internal listeners are not used, because they need an extension in the bootstrap configuration, which running
+ * gateways do not have.
  */
 import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
@@ -24,19 +25,20 @@ const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.str
 export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBackendTls, isGrpc: boolean): string =>
   `backend_tls_${digest(ID, tls, isGrpc)}`
 
-/** The time for both handshakes. */
+/** Connect timeout, which covers both the mesh mTLS handshake and the application's TLS handshake. */
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** A target of a gateway, and whether it receives gRPC. */
+/** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
 export type CalledTarget = TableTarget & { readonly IsGrpc: boolean }
 
-/** Returns the clusters and listeners for those of a gateway's targets that have `TLS`. */
+/** Returns the clusters and listeners that originate TLS to a gateway's backends. Backends without `TLS` need none. */
 export function backendTlsResources(
   { Node, ProxyID, ClientCertificate = '' }: IngressConfig,
   targets: readonly CalledTarget[],
   upstreams: ReadonlyMap<string, ResolvedUpstream>,
 ): Pick<ProxyResources, 'clusters' | 'listeners'> {
-  // Gateways may share a network namespace, and with it the names of abstract sockets.
+  // The socket name depends on the proxy ID, because gateways in the same network namespace share abstract socket
+  // names.
   const socketOf = ({ ID }: ResolvedUpstream) =>
     addressOf({ Address: '', Port: 0, SocketPath: `@hanse-backend-tls-${digest(Node, ProxyID, ID)}` })
   const clusters = new Map<string, Cluster>()

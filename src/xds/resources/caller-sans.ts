@@ -54,8 +54,8 @@ function servicesIn(callers: CallerMatrix, datacenter: string): string {
 }
 
 /**
- * Like `servicesIn()`, for rules with namespace wildcards. A name that contains `_` but is not a qualified name counts
- * as unusual.
+ * Like `servicesIn()`, for rules with namespace wildcards. A name that contains `_` but is not a qualified name passes
+ * the handshake if the default namespace's wildcard is allowed, and is then evaluated by RBAC.
  */
 function servicesByNamespace(callers: CallerMatrix, datacenter: string): string {
   const allows = (name: string) => callers.allows(name, datacenter)

@@ -1,5 +1,5 @@
 /**
- * Tests the secrets whose files Envoy reads. test/compat/envoy-gateway-api.test.ts has late files with a real Envoy.
+ * Tests file-based secrets. test/compat/envoy-gateway-api.test.ts uses a real Envoy to test files that appear late.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

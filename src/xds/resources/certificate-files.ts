@@ -9,8 +9,9 @@ import type { ProxyResources, Secret } from './kinds.ts'
 import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 
 /**
- * Envoy 1.36 starts to watch a `watched_directory` before it reads the files, but sets the callback only afterwards. If
- * it cannot read them, the next change in the directory aborts the process. This is the oldest version known not to.
+ * The oldest Envoy version known to survive missing files in a `watched_directory`. Envoy 1.36 starts the watch before
+ * it reads the files, but sets the callback only afterwards. If the read fails, the next change in the directory
+ * crashes Envoy.
  */
 const SURVIVES_MISSING_FILES = [1, 40]
 
@@ -20,7 +21,7 @@ export const readsFiles = ({ tls_certificate, validation_context }: Secret): boo
 
 function withPaths(resources: ProxyResources, change: (path: string) => string, keepsWatch: boolean): ProxyResources {
   const changed = <T extends object>(fields: T): T =>
-    // The cast is safe: an optional field goes, and a file's data source stays one.
+    // The cast is safe: only an optional field is removed, and the other fields keep their types.
     Object.fromEntries(
       Object.entries(fields)
         .filter(([key]) => keepsWatch || key !== 'watched_directory')
@@ -34,13 +35,20 @@ function withPaths(resources: ProxyResources, change: (path: string) => string, 
   return { ...resources, secrets }
 }
 
-/** Without `watched_directory`, Envoy watches the directory of each file once it has read them. */
+/**
+ * Removes `watched_directory` from secrets for Envoy versions that it can crash. Envoy then watches each file's parent
+ * directory instead, but only after reading the files.
+ */
 export function withSafeFileWatches(resources: ProxyResources, { version }: EnvoyBuild): ProxyResources {
   if (version === '' || isVersionAtLeast(version, SURVIVES_MISSING_FILES)) return resources
-  // The kubelet replaces the link `..data`, and changes nothing in the directory behind it.
+  // Remove `..data` from the path, so that Envoy watches the volume root. The kubelet updates a volume by replacing the
+  // `..data` symlink, and never changes the directory that the symlink points to.
   return withPaths(resources, (path) => path.replace(/\/\.\.data(\/[^/]+)$/, '$1'), false)
 }
 
-/** Returns the same files in secrets that Envoy takes for new ones. */
+/**
+ * Rewrites each file path in the secrets from `dir/file` to `dir/./file`, so that Envoy treats the secrets as new and
+ * reads the files again.
+ */
 export const withRespelledFiles = (resources: ProxyResources): ProxyResources =>
   withPaths(resources, (path) => `${dirname(path)}/./${basename(path)}`, true)

@@ -4,7 +4,7 @@
  * Each exporter is a member of an aggregate cluster. A single cluster cannot work: the exporters share the addresses of
  * the local mesh gateways, and Envoy keeps only one endpoint for each address. An aggregate cluster fills its members
  * in order, each with the percentage of the calls that its overprovisioning factor allows. A factor of 100/n therefore
- * balances n members, and Envoy scales the shares of the others up when one has no usable endpoint.
+ * balances n members, and Envoy scales the remaining shares up when a member has no usable endpoint.
  */
 import { hash } from 'node:crypto'
 import type { DiscoveryGraphNode } from '#codec'
@@ -21,7 +21,10 @@ import { http2Options } from './local-cluster.ts'
 
 const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
 
-/** Returns a member's share of the calls; undefined if it takes all calls as long as it has a usable endpoint. */
+/**
+ * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
+ * the datacenter should receive all calls while it has a usable endpoint.
+ */
 export function exporterShare(
   { ClusterSet: policy, Targets }: ResolvedCluster,
   target: ResolvedTarget,
@@ -34,8 +37,8 @@ export function exporterShare(
 
 /**
  * Returns the members of an aggregate cluster in order. An aggregate cluster ignores hash policies, so for session
- * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because only there
- * can the proxy also keep to one pod.
+ * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because affinity to
+ * a single pod works only locally.
  */
 export function memberOrder(
   { Node, ProxyID }: Pick<SidecarConfig, 'Node' | 'ProxyID'>,
@@ -48,11 +51,11 @@ export function memberOrder(
 }
 
 /**
- * Returns the settings that an exporter's cluster has beyond those of any target.
+ * Returns the additional cluster settings for a datacenter that exports a service.
  *
  * One HTTP/2 connection carries all requests to a gateway, and TCP needs a quarter of an hour to give up on a link that
- * drops all packets. Envoy therefore sends a PING with a request on a silent connection. It sends none at intervals,
- * because gRPC servers close the connection of a client that does.
+ * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
+ * are not used, because gRPC servers disconnect clients that send them.
  */
 export const exporterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
   ...PANIC_IF_ALL_EJECTED,
@@ -61,23 +64,24 @@ export const exporterSettings = (target: ResolvedTarget, protocol: string): Part
 })
 
 /**
- * Connect attempts for a call to an import. Envoy cannot direct a retry to another member of an aggregate cluster, so a
- * call may fail once at each gateway for each exporter that is down or has no ready pod. The number is constant, because
- * a change would drain the TCP connections.
+ * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate
+ * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
+ * constant, because a change would drain the TCP connections.
  */
 export const IMPORT_CONNECT_ATTEMPTS = 10
 
-/** Whether a node of a discovery chain leads to the exporters of an import. */
+/** Whether a discovery chain node is the resolver node of a ServiceImport. */
 export const isImportNode = (node: DiscoveryGraphNode | null): boolean =>
   node !== null && clusterSetPolicyOf(node) !== undefined
 
-/** Whether an upstream calls an import. */
+/** Whether an upstream calls a ServiceImport. */
 export const isImport = (upstream: ResolvedUpstream | undefined): boolean =>
   Object.values(upstream?.Chain.Nodes ?? {}).some(isImportNode)
 
 /**
- * Returns the retry settings of a TCP proxy if one of its upstreams is an import. Envoy ejects an endpoint on its main
- * thread, so without a pause a worker can use up all attempts on an exporter that refuses them at once.
+ * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main
+ * thread time to eject a failing endpoint. Without it, a worker could spend all attempts on an exporter that refuses
+ * connections immediately.
  */
 export const importTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
   upstreams.some(isImport)
@@ -88,8 +92,8 @@ export const importTcpRetries = (upstreams: readonly (ResolvedUpstream | undefin
     : {}
 
 /**
- * Outlier detection may eject every endpoint of every exporter. Envoy then uses them all, so that ejection causes no
- * outage. That is safe because an exporter's cluster lists only healthy endpoints.
+ * Enables panic mode for the case that outlier detection ejects every endpoint of every exporter. Envoy then ignores
+ * the ejections instead of failing all calls. That is safe because an exporter's cluster lists only healthy endpoints.
  */
 export const PANIC_IF_ALL_EJECTED: Pick<Cluster, 'common_lb_config'> = {
   common_lb_config: { healthy_panic_threshold: { value: 1 } },

@@ -93,7 +93,10 @@ function clustersOf(
   return [...members, aggregate]
 }
 
-/** An import with one exporter is an aggregate cluster too, so that a second exporter replaces no connection pool. */
+/**
+ * A ServiceImport uses an aggregate cluster even with a single exporter, so that existing connection pools survive when
+ * a second exporter is added.
+ */
 const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
   Targets.length > 1 || ClusterSet !== undefined
 

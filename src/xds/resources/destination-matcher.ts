@@ -18,7 +18,7 @@ export interface AddressedChain {
   /** Unique in the listener. */
   readonly name: string
   readonly filters: readonly Filter[]
-  /** The addresses that select the chain on every port that no chain lists in `addressPorts`. */
+  /** Addresses that select the chain on any port. A match in any chain's `addressPorts` takes precedence. */
   readonly addresses: readonly string[]
   readonly addressPorts: readonly AddressPort[]
 }
@@ -71,7 +71,7 @@ interface NamedChain {
   readonly serverName: string
 }
 
-/** Returns the actions by port. */
+/** Returns, for each port, a matcher that selects an external destination's chain by SNI or by protocol. */
 function actionsByName(chains: readonly NamedChain[]): ReadonlyMap<string, OnMatch> {
   return new Map(
     [...Map.groupBy(chains, ({ match }) => String(match.destination_port))].map(([port, same]) => {
@@ -100,7 +100,10 @@ const matches = (input: Input, value_match: Message<'xds.type.matcher.v3.StringM
   single_predicate: { input: inputOf(input), value_match },
 })
 
-/** Envoy rejects an empty map, so without actions the result is `otherwise`. */
+/**
+ * Builds an exact-match map on one input. Returns `otherwise` if there are no actions, because Envoy rejects an empty
+ * map.
+ */
 function exactMatch(
   input: Input,
   actions: ReadonlyMap<string, OnMatch>,

@@ -86,7 +86,10 @@ function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.
 
 const lbEndpoints = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
 
-/** Turns the tiers of a target into priorities. Envoy uses a priority when the ones before it have no usable endpoint. */
+/**
+ * Converts a target's locality tiers (endpoints grouped by distance) to Envoy priority levels. Envoy uses a level when
+ * all nearer levels have no usable endpoint.
+ */
 export const withPriorities = (
   assignment: LoadAssignment,
   tiers: readonly (readonly ResolvedEndpoint[])[],

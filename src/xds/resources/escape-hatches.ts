@@ -136,7 +136,10 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   }
 }
 
-/** Denies every SNI that does not select the main port, including those that a wildcard server name cannot express. */
+/**
+ * Returns an RBAC filter that allows only the SNIs of the main port. A filter chain match is not enough, because
+ * wildcard `server_names` cannot cover every other SNI.
+ */
 function otherSniFilter(proxyConfig: SidecarConfig): Filter {
   const main = inboundPorts(proxyConfig).flatMap((port) => (port.isMain ? [{ ...port, names: [] }] : []))
   const permissions = sniRules(proxyConfig, main).flatMap(({ pattern, port }) => {

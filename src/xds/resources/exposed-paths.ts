@@ -26,7 +26,10 @@ export function exposedClusters(proxyConfig: SidecarConfig): Cluster[] {
   return [...clusters, ...podListenerClusters(proxyConfig)]
 }
 
-/** Returns the exposed paths and checks that no pod listener replaces. */
+/**
+ * Returns the exposed paths and checks, except those whose port is served by a PodListener (a probe or metrics
+ * listener).
+ */
 function plainPaths(proxyConfig: SidecarConfig): readonly ExposedCheck[] {
   const replaced = new Set(configuredPodListeners(proxyConfig).map(({ listenerPort }) => listenerPort))
   return exposedPathsAndChecks(proxyConfig).filter(({ ListenerPort }) => !replaced.has(ListenerPort))
@@ -36,8 +39,8 @@ const exposedCluster = (port: number) => `exposed_cluster_${port}`
 
 /**
  * Whether an exposed path can use the main application cluster. The path must be on the application's main port and use
- * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1. On a shared listener, that cluster
- * belongs to one of the services, which may leave the pod.
+ * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1. Always false for a multi-service sidecar:
+ * the cluster then belongs to one service, and disappears if the pod stops serving that service.
  */
 const usesLocalAppCluster = ({ LocalApp, Protocol, Shared }: PublicListener, path: ExposedPath): boolean =>
   !Shared &&

@@ -12,7 +12,10 @@ import {
 import { directionsOf } from '../extensions/direction.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 
-/** Ports of one service to whose filter chains its extensions are applied together. */
+/**
+ * A group of one service's inbound ports. The service's Envoy extensions are applied to the group's filter chains as a
+ * unit.
+ */
 export interface InboundGroup {
   readonly service: InboundService
   /** The protocol that decides whether extensions add HTTP filters or network filters. */
@@ -25,9 +28,9 @@ const hasEscapeHatch = (service: InboundService): boolean =>
   hasCustomListener(service) || Boolean(service.Config['envoy_local_cluster_json'])
 
 /**
- * Whether a service's resources are named after the service and the port number. Such a name keeps its meaning when
- * another service becomes the primary, so an open connection never moves to another service's port. Escape hatches
- * refer to the cluster `local_app`, so they keep the plain names.
+ * Whether a service's resources are named after the service and the port number. These names do not change when a
+ * different service becomes the sidecar's primary service, so an open connection is never routed to the wrong service.
+ * A service with escape-hatch overrides keeps the plain names, because the overrides refer to the `local_app` cluster.
  */
 export const hasQualifiedResources = (service: InboundService): boolean =>
   service.Public.Shared && !hasEscapeHatch(service)
@@ -38,11 +41,17 @@ export function portClusterName({ service, port, protocol, isMain, names }: Inbo
   return isMain ? LOCAL_APP_CLUSTER : `${LOCAL_APP_CLUSTER}_${names[0]}`
 }
 
-/** The additional services that are not served, because an escape hatch describes only one service. */
+/**
+ * Returns the additional services that Envoy cannot serve because of an escape-hatch override. Inbound overrides
+ * support only one service per sidecar.
+ */
 export const overriddenServices = (proxyConfig: SidecarConfig): readonly InboundService[] =>
   proxyConfig.Additional.filter((each) => hasCustomListener(proxyConfig) || hasEscapeHatch(each))
 
-/** Returns the groups. The first has the main port of the sidecar's own service, if there is one. */
+/**
+ * Splits a sidecar's inbound ports into groups. The first group contains the primary service's main port, if that
+ * service has one.
+ */
 export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGroup, ...InboundGroup[]] {
   const overridden = overriddenServices(proxyConfig)
   const [first, ...others] = inboundServices(proxyConfig)
@@ -51,13 +60,14 @@ export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGrou
   return [first!, ...(hasCustomListener(proxyConfig) ? [] : others.filter(({ ports }) => ports.length > 0))]
 }
 
-/** Returns all ports that Envoy serves, unless an extension fails. */
+/** Returns all inbound ports that Envoy serves, assuming that every extension can be applied. */
 export const servedPorts = (proxyConfig: SidecarConfig): readonly InboundPort[] =>
   inboundGroups(proxyConfig).flatMap(({ ports }) => ports)
 
 /**
  * An extension adds either HTTP filters or network filters, so the L7 ports of an L4 service form their own group.
- * Other L4 ports than the main port are not served if an extension is required, which might not protect them.
+ * If the service has a required inbound extension, its secondary L4 ports are not served, because the extension might
+ * not protect them.
  */
 function groupsOf(service: InboundService): readonly InboundGroup[] {
   const isGuarded = service.Extensions.some((each) => each.Required && directionsOf(each).includes('inbound'))

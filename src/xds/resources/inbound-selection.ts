@@ -30,8 +30,9 @@ export const CLOSED_CHAIN: FilterChain = {
 export const selectsBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
 
 /**
- * The name of a port's filter chain, which is also the suffix of its route table's name. The main port of a single
- * service keeps the table that it has on a listener without names, so that its open connections get new intentions.
+ * The name of a port's filter chain, which is also the suffix of its route table's name. A single-service sidecar's
+ * main port is named `0`, which gives it the same route table as on a listener with unnamed chains. Its open
+ * connections therefore keep receiving intention updates when named ports are added.
  */
 export const chainName = (port: InboundPort): string =>
   port.isMain && !hasQualifiedResources(port.service) ? '0' : portClusterName(port)
@@ -39,13 +40,14 @@ export const chainName = (port: InboundPort): string =>
 export const permissiveChainName = (port: InboundPort): string => `permissive_${portClusterName(port)}`
 
 /**
- * Whether clients outside the mesh may connect to a port. Only namespaced pods open all ports: on other sidecars,
- * operators rely on permissive mode leaving the named ports closed.
+ * Whether clients outside the mesh may connect to a port. Permissive mode opens all ports only on pods with
+ * namespace-qualified service names. On other sidecars it opens only the main port, because operators rely on named
+ * ports staying closed.
  */
 export const acceptsPlaintext = ({ service: { Public }, port }: InboundPort): boolean =>
   Public.Permissive && port !== 0 && port !== Public.Port && (Public.Shared || port === Public.LocalApp.Port)
 
-/** Returns the listener's fields that lead connections to the filter chains of `ports`. */
+/** Returns the listener filters and the matcher that direct connections to the filter chains of `ports`. */
 export function chainSelection(
   proxyConfig: SidecarConfig,
   ports: readonly InboundPort[],
@@ -69,7 +71,8 @@ export function chainSelection(
     ),
   ]
   return {
-    // The TLS inspector waits for the client's first bytes, so it would stall a server-first protocol in plaintext.
+    // Disable the TLS inspector on plaintext ports. It waits for the client's first bytes, which would stall a
+    // server-first protocol.
     listener_filters: uninspected
       ? [ORIGINAL_DESTINATION, { ...TLS_INSPECTOR, filter_disabled: uninspected }]
       : [TLS_INSPECTOR],
@@ -100,7 +103,7 @@ const hasPort = (port: number): Predicate => ({
   },
 })
 
-/** Matches a connection whose whole SNI matches a regex, in any case. */
+/** Matches a connection whose whole SNI matches a regex, ignoring case. */
 export const hasSni = (pattern: string): Predicate => ({
   single_predicate: {
     input: {

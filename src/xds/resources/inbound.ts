@@ -97,7 +97,10 @@ const isCallerRead = ({
     /metadata/i.test(String(text)),
   )
 
-/** A filter chain that denies connections to any named port, for a custom listener. */
+/**
+ * A filter chain that denies connections to any named port. It is added to escape-hatch listeners, which serve only the
+ * main port.
+ */
 export function unservedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
@@ -135,7 +138,8 @@ function publicFilters(
         ]
   if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC_LISTENER, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
-  // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default, except on an untimed port.
+  // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default, unless `Untimed` disables that
+  // default.
   const isTimed = Untimed || LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
   const isIdleTimed = Untimed || LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
   const manager = inboundConnectionManager({

@@ -8,7 +8,10 @@ import { routesOf, toEnvoyHeaderFields } from './routes.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
-/** @param server - the hostname of one of the listener's `Servers` */
+/**
+ * Returns the RDS name for a listener, or for one of its SNI hostnames.
+ * @param server - the hostname of one of the listener's `Servers`
+ */
 export const ingressRouteConfigName = ({ Port }: IngressListenerConfig, server?: string): string =>
   server === undefined ? String(Port) : `${Port}/${server}`
 
@@ -18,14 +21,14 @@ export const ingressRouteConfigNames = (listener: IngressListenerConfig): readon
   ...(listener.Servers ?? []).map(({ Hostname }) => ingressRouteConfigName(listener, Hostname)),
 ]
 
-/** Tells an HTTP/2 client that has reused a connection for another host to open a new one. */
+/** Responds with 421, so that an HTTP/2 client that reused a connection for a different host opens a new connection. */
 const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 421 } }
 
 /** Returns the route configurations of an L7 listener. */
 export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration[] {
   const { Port, TLS, Servers = [] } = listener
   const table = { Port, IsTls: TLS.Enabled, Untimed: false }
-  // Many hosts can have the same route.
+  // Cache rendered routes, because many virtual hosts can share a route.
   const rendered = new Map<object, readonly Route[]>()
   const hostRoutes = (host: IngressHost): readonly Route[] =>
     (host.Routes ?? [host]).flatMap((route) => {
@@ -48,7 +51,8 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
         ...toEnvoyHeaderFields(host),
       })),
       validate_clusters: true,
-      // Clients may reach the gateway at another port than the listener's, such as a NodePort.
+      // Ignore the Host header's port, because clients may reach the listener through a different port, such as a
+      // NodePort.
       ...(ignoresPorts ? { ignore_port_in_host_matching: true } : {}),
     }
   }
@@ -58,11 +62,17 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
 
 const PORT = /:[\d*]*$/
 
-/** Whether a config entry names a host only with a port, which Envoy would never match if it ignored ports. */
+/**
+ * Whether a virtual host lists a domain only as `host:port`. Such a domain never matches if
+ * `ignore_port_in_host_matching` is set.
+ */
 const dependsOnPort = ({ Domains }: IngressHost): boolean =>
   Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
 
-/** Envoy allows one wildcard in a domain, so a host that has one is served only at the listener's port. */
+/**
+ * Adds `host:<port>` and `host:*` for each domain. A wildcard domain gets only `host:<port>`, because Envoy allows only
+ * one wildcard per domain.
+ */
 function withPorts(domains: readonly string[], port: number, taken: ReadonlySet<string>): readonly string[] {
   const added = domains
     .filter((name) => !PORT.test(name) && !name.endsWith('*'))

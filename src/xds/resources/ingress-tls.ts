@@ -29,8 +29,9 @@ export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
   }))
 
 /**
- * The kubelet updates a volume by renaming a link to `..data`, which is when Envoy reads the files. The links to new
- * files appear only afterwards, so a path through `..data` is the one that is always complete.
+ * Returns the directory to watch for a certificate file: the volume root if the path goes through `..data`. The kubelet
+ * updates a volume by replacing the `..data` symlink, which triggers Envoy's reload. Top-level symlinks to new files
+ * are created later, so only paths through `..data` are sure to exist at that moment.
  */
 function watchedDirectory(file: string): string {
   const directory = dirname(file)
@@ -67,20 +68,25 @@ export function ingressTls(
   }
 }
 
-/** The CAs are part of the listener, so that a change drains the connections of clients that the old CAs admitted. */
+/**
+ * The client CAs are inlined in the listener instead of sent by SDS, so that changing them drains the connections that
+ * were verified against the old CAs.
+ */
 const clientValidation = ({ ClientCAs = '', AllowsInsecureClients }: IngressTls) => ({
   trusted_ca: { inline_string: ClientCAs },
   ...(AllowsInsecureClients ? ({ trust_chain_verification: 'ACCEPT_UNTRUSTED' } as const) : {}),
 })
 
-/** The name of the filter chain for clients whose SNI selects no other. No hostname has this form. */
+/**
+ * The name of the default filter chain, used if the SNI matches no hostname. The name cannot collide with a hostname.
+ */
 const OTHER_CLIENTS = '(other)'
 
 const specificity = (hostname: string): number => (hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER)
 
 /**
- * Returns the fields of a listener that selects a filter chain by SNI. Unlike `server_names`, a matcher can tell a
- * client without an SNI from one with any SNI.
+ * Returns the fields of a listener that selects a filter chain by SNI. Unlike `server_names`, a matcher can distinguish
+ * "no SNI" from "any SNI".
  *
  * @param chains - by hostname
  */

@@ -88,7 +88,7 @@ function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConf
   return inboundConnectionManager({
     ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
     ...{ mesh, access: undefined, forwardsCaller: false },
-    // The filter is there before a route needs it, because adding it would drain the listener.
+    // Install the CORS filter even if no route uses CORS yet, because adding it later would drain the listener.
     filters: Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : [],
   })
 }

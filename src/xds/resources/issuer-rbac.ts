@@ -2,8 +2,9 @@
  * RBAC rules that compare the issuer of a caller's certificate with the datacenter in its SPIFFE ID, and reject revoked
  * issuers. RBAC cannot read the issuer, so a `set_filter_state` filter stores it first.
  *
- * A change of issuers or members must not change a listener, because Envoy would drain the listener's connections. The
- * L7 rules are therefore only in the route table (revocation/route-rbac.ts), and the L4 rule names no datacenter.
+ * A change of issuers or of federated datacenters must not change a listener, because Envoy would drain the listener's
+ * connections. The L7 rules are therefore only in the route table (revocation/route-rbac.ts), and the L4 rule does not
+ * list datacenters.
  */
 import type { ProxyIssuerPolicy } from '#mesh'
 import { type AnyMessage, type Message, type MessageName, typed, typeUrlOf } from '../messages.ts'
@@ -35,12 +36,16 @@ const issuedTo = (trustDomain: string, issuer: string, datacenter: string): Prin
   matches(CALLER.key, `issuer=${issuer} spiffe://${quoted(trustDomain)}/ns/default/dc/${datacenter}/svc/[^/, ]+ [^/]*`)
 
 /**
- * Returns a regex for all generations of a subject. The handshake checks that an issuer is current, and a connection
- * that is already open must keep working after its issuer has been replaced.
+ * Returns a regex that matches an issuer's subject with any generation number (the `7` in `CN=dc2.7`), so that open
+ * connections keep working after the issuer is rotated. For new connections, the TLS handshake checks that the issuer
+ * is current.
  */
 const anyGeneration = (subject: string) => quoted(subject).replace(/\\\.\d+$/, '\\.\\d+')
 
-/** Returns one principal for each datacenter's honest certificates. */
+/**
+ * Returns one principal per datacenter. It matches certificates whose issuer and SPIFFE ID both belong to that
+ * datacenter.
+ */
 function honestCallers(trustDomain: string, issuers: ProxyIssuerPolicy['Issuers']): Principal[] {
   return [...Map.groupBy(issuers, ({ Datacenter }) => Datacenter)].map(([datacenter, own]) => {
     const subjects = new Set(own.map(({ Subject }) => anyGeneration(Subject)))
@@ -48,7 +53,10 @@ function honestCallers(trustDomain: string, issuers: ProxyIssuerPolicy['Issuers'
   })
 }
 
-/** Escaped or plain white space. X.509 ignores it around a name, as it ignores case, when it builds a chain. */
+/**
+ * Matches escaped or plain whitespace around an issuer name. X.509 chain building ignores such padding and letter case,
+ * so the revocation check must ignore them too.
+ */
 const PADDING = '(?:\\\\[0-9a-f]{2}|\\\\? )*'
 
 const revokedIssuers = ({ RevokedSubjects }: ProxyIssuerPolicy): Principal[] =>
@@ -56,13 +64,14 @@ const revokedIssuers = ({ RevokedSubjects }: ProxyIssuerPolicy): Principal[] =>
     matches(ISSUER.key, `(?i)${quoted(subject).replace('=', () => `=${PADDING}`)}${PADDING}`),
   )
 
-/** Whether inbound filter chains need the filters of this file. */
+/** Whether the policy requires inbound filter chains to check the issuer of client certificates. */
 export const checksIssuers = (policy: ProxyIssuerPolicy): boolean =>
   policy.Enforced || policy.RevokedSubjects.length > 0
 
 /**
- * Returns the callers whose HTTP requests are denied, whatever the intentions allow. A connection without the filter
- * state does not match: it predates the policy, and Envoy is draining it.
+ * Returns the RBAC principal for callers with a revoked or mismatched issuer. Their HTTP requests are denied regardless
+ * of intentions. A connection without the filter state does not match: it predates the policy, and Envoy is draining
+ * it.
  */
 export function deniedCallers(trustDomain: string, policy: ProxyIssuerPolicy): Principal {
   const revoked = revokedIssuers(policy)
@@ -125,7 +134,8 @@ export function networkIssuerFilters(trustDomain: string, policy: ProxyIssuerPol
 const ANY = [{ any: true }]
 
 function l4Policies(trustDomain: string, { Issuers }: ProxyIssuerPolicy): object {
-  // The primary shortens a datacenter name that is too long for a subject. Only such a datacenter needs its own rule.
+  // The primary datacenter shortens datacenter names that are too long for a certificate subject. The generic
+  // comparison fails for a shortened name, so each such datacenter needs an explicit rule.
   const shortened = Issuers.filter(({ Datacenter, Subject }) => Subject.replace(/\.\d+$/, '') !== `CN=${Datacenter}`)
   return {
     own_datacenter: {
@@ -138,7 +148,10 @@ function l4Policies(trustDomain: string, { Issuers }: ProxyIssuerPolicy): object
   }
 }
 
-/** RE2 has no backreferences, so the two names are compared in CEL, which RBAC accepts only as a syntax tree. */
+/**
+ * A CEL condition that the issuer and the SPIFFE ID have the same datacenter. A regex cannot check this, because RE2
+ * has no backreferences. RBAC accepts CEL only as a syntax tree.
+ */
 const SAME_DATACENTER = (() => {
   let id = 0
   const call = (name: string, ...args: object[]) => ({ id: ++id, call_expr: { function: name, args } })

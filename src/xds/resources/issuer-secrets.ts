@@ -1,9 +1,9 @@
 /**
  * Enforces the issuer policy in the TLS handshake, by trusting the datacenters' intermediates instead of the roots.
  *
- * Each SDS secret keeps its name while issuers and members come and go, so such a change replaces no listener or
- * cluster and closes no connection. Envoy builds a new TLS context from the changed secret, which ends the resumption of
- * earlier sessions.
+ * Each SDS secret keeps its name when issuers or federated datacenters are added or removed, so such a change replaces
+ * no listener or cluster and closes no connection. Envoy builds a new TLS context from the changed secret, so earlier
+ * TLS sessions cannot be resumed.
  */
 import { IdentityMemo } from '#base'
 import {
@@ -51,14 +51,17 @@ function trusting(socket: TransportSocket, name: string): TransportSocket {
   return { ...socket, typed_config: { ...socket.typed_config!, common_tls_context } }
 }
 
-/** Returns the datacenter whose service a cluster expects. A prepared query without a result expects none. */
+/**
+ * Returns the datacenter in the SPIFFE ID that a cluster expects. Falls back to the local datacenter if there is no
+ * such ID, as for a prepared query without a result.
+ */
 function datacenterOf({ Datacenter }: MeshTlsConfig, socket: TransportSocket): string {
   const validation = commonContextOf(socket)?.combined_validation_context?.default_validation_context
   const uri = validation?.match_typed_subject_alt_names?.[0]?.matcher?.exact
   return (parseServiceSpiffeId(uri ?? '')?.datacenter ?? Datacenter).toLowerCase()
 }
 
-/** Makes a cluster trust only the issuers of the datacenter that its upstream's SPIFFE ID names. */
+/** Makes a cluster trust only the issuers of the datacenter in its upstream's SPIFFE ID. */
 export function withUpstreamIssuers(config: MeshTlsConfig, cluster: Cluster): Cluster {
   const socket = cluster.transport_socket
   if (!isMeshTls(socket)) return cluster
@@ -69,11 +72,13 @@ export function withUpstreamIssuers(config: MeshTlsConfig, cluster: Cluster): Cl
 export const withAllIssuers = (socket: TransportSocket): TransportSocket => trusting(socket, ALL_ISSUERS)
 
 /**
- * Makes an L4 filter chain trust only the datacenters from which the intentions allow some service.
+ * Makes an L4 filter chain trust only the issuers of datacenters that have at least one allowed caller.
  *
- * A compromised datacenter can issue a certificate for any of its own services, and an L4 application never learns the
- * caller's name, so a false datacenter name gains such a datacenter nothing more. The handshake is the only check that
- * precedes the greeting of a server-first protocol, and the only one that Envoy 1.36 can make at L4.
+ * A trusted issuer could still forge another datacenter's name, but would gain nothing: it can already issue a
+ * certificate for its own allowed service, and an L4 application never sees the caller's identity.
+ *
+ * The check is in the TLS handshake because no other check runs before a server-first protocol sends its greeting, and
+ * because Envoy 1.36 has no other way to check issuers at L4.
  */
 export function withCallerIssuers(config: MeshTlsConfig, socket: TransportSocket): TransportSocket {
   const leaf = commonContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
@@ -89,7 +94,8 @@ function callerPolicies(config: MeshTlsConfig): readonly (readonly [service: str
 const sharedSecrets = new IdentityMemo<readonly Secret[]>()
 
 /**
- * Returns the secrets that the functions above refer to. Envoy subscribes only to those that it needs.
+ * Returns the SDS secrets with the trusted issuers: for all datacenters, for each datacenter, and for each service's
+ * callers. Envoy subscribes only to those that it needs.
  *
  * @param clusters - the clusters before withUpstreamIssuers()
  */
@@ -100,8 +106,8 @@ export function issuerSecrets(
 ): Secret[] {
   const { Issuers, RevokedDatacenters } = policy
   const byDatacenter = Map.groupBy(Issuers, ({ Datacenter }) => Datacenter)
-  // These do not depend on the clusters: Envoy keeps an old cluster while a prepared query is pending, and ignores the
-  // removal of a secret.
+  // Provide a secret for every datacenter, even if no current cluster refers to it. Envoy keeps an old cluster while a
+  // prepared query is pending, and ignores the removal of a secret, so that cluster's secret must stay up to date.
   const shared = sharedSecrets.get([policy], () =>
     [...byDatacenter, ['', Issuers] as const].flatMap(([datacenter, own]) =>
       own.length === 0 ? [] : [secretOf(datacenter ? datacenterSecretName(datacenter) : ALL_ISSUERS, own)],
@@ -129,12 +135,15 @@ const secretOf = (name: string, issuers: readonly ProxyIssuer[]): Secret => ({
   validation_context: {
     trusted_ca: { inline_string: issuers.map(({ CertPEM }) => `${CertPEM.trimEnd()}\n`).join('') },
     // BoringSSL ignores the path length constraint of a trust anchor. Without this limit, a datacenter could create a
-    // further CA with the subject of another datacenter's issuer.
+    // subordinate CA with the subject of another datacenter's issuer.
     max_verify_depth: 1,
   },
 })
 
-/** A secret that fails every handshake. Envoy would wait for a missing secret, and verify nothing without any CA. */
+/**
+ * A secret that fails every handshake. Omitting the secret would make Envoy wait for it, and an empty CA list would
+ * disable verification.
+ */
 const closedSecret = (name: string, { Roots }: MeshTlsConfig): Secret => ({
   name,
   validation_context: { trusted_ca: { inline_string: Roots.join('') }, verify_certificate_hash: [NO_CERTIFICATE] },

@@ -1,5 +1,5 @@
 /**
- * The Lua filter that makes a request through a pod listener look to the application like the kubelet's own request.
+ * The Lua filter that makes a proxied probe or lifecycle hook look to the application like the kubelet's own request.
  *
  * The kubelet follows redirects to the pod's address, but would find only mTLS on the application's port. Envoy
  * therefore follows them, and returns only the final status, so that no other page is exposed. Any client can reach
@@ -20,7 +20,10 @@ const SCRAPE_HEADERS = ['accept-encoding', 'authorization', 'x-prometheus-scrape
 const quoted = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => (byte > 44 && byte < 123 && byte !== 92 ? String.fromCharCode(byte) : `\\${String(byte).padStart(3, '0')}`)).join('')}"`
 
-/** Envoy finds no route without `x-forwarded-proto`, so the route removes that header. */
+/**
+ * Lua code that removes all headers that are not allowed. It leaves `x-forwarded-proto`, which Envoy needs for route
+ * matching; the route removes that header afterwards.
+ */
 const DROP_HEADERS = `
 local function drop_headers(headers)
   local kept, dropped = {}, {}
@@ -93,7 +96,10 @@ function envoy_on_response(handle)
   handle:headers():remove("location")
 end`
 
-/** @param cluster - the cluster for the application's port */
+/**
+ * Builds the Lua filter for a probe, lifecycle hook or metrics listener.
+ * @param cluster - the cluster for the application's port
+ */
 export function kubeletFilter(listener: PodListener, cluster: string): HttpFilter {
   const { kind, listenerPort, port, protocol, headers } = listener
   const allowed = [...COMMON_HEADERS, ...(kind === 'scrape' ? SCRAPE_HEADERS : []), ...(headers ?? [])]

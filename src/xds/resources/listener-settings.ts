@@ -18,7 +18,10 @@ export interface ListenerSettings {
   readonly accessLogs: AccessLogs
   /** Replaces the default tracing configuration. */
   readonly tracing?: Manager['tracing'] | undefined
-  /** Like `tracing`, but not for probes and scrapes, whose spans would outnumber those of many services. */
+  /**
+   * Like `tracing`, but not applied to probe and metrics listeners, which often get more requests than the service
+   * itself.
+   */
   readonly meshTracing?: Manager['tracing'] | undefined
   /** The maximum size of request headers, in KiB; 0 uses Envoy's default. */
   readonly maxHeadersKb: number

@@ -9,7 +9,7 @@ import { addressOf, seconds, speaksHttp2 } from './values.ts'
 /** The cluster for the application's main port. */
 export const LOCAL_APP_CLUSTER = 'local_app'
 
-/** The same application at another TCP port. */
+/** Returns a copy of the local application's settings with a different TCP port. */
 export const atPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port, SocketPath: '' })
 
 /** Builds a static cluster for the application's address. */

@@ -174,7 +174,7 @@ test('the API, both data planes and revocation agree with the documented precede
   }
 })
 
-/** A value as a decoder sees it that skips these fields. */
+/** A value as seen by a decoder that skips these fields. */
 function without(unknown: RegExp, value: unknown): unknown {
   if (Array.isArray(value)) return value.map((each) => without(unknown, each))
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value

@@ -26,7 +26,10 @@ export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfi
 /** A Gateway API route makes Envoy parse HTTP even if the port's protocol is `tcp`. */
 const isHttp = ({ Protocol, Routing }: ResolvedUpstream): boolean => isL7Protocol(Protocol) || Routing !== undefined
 
-/** A new HTTP filter drains the filter chain's connections, so only a route that needs the CORS filter adds it. */
+/**
+ * Whether any route uses CORS. The CORS filter is installed only then, because adding an HTTP filter drains the filter
+ * chain's connections.
+ */
 const hasCors = ({ Routing }: ResolvedUpstream): boolean =>
   Routing?.Table.Routes.some((route) => [route, ...route.Backends].some(({ Filters }) => Filters.CORS)) ?? false
 
@@ -108,8 +111,8 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
 }
 
 /**
- * Only session affinity hashes TCP connections. A resolver's hash policies alone do not: all callers of an explicit
- * upstream have the source IP 127.0.0.1, and would reach the same instance.
+ * Hashes TCP connections by source IP, but only for Kubernetes session affinity. A service-resolver's hash policy is
+ * not enough: every connection to an explicit upstream comes from 127.0.0.1, so all would reach the same instance.
  */
 function tcpHashPolicy({ Chain }: ResolvedUpstream): TcpDestination {
   if (!hasSessionAffinity(Chain)) return {}

@@ -59,8 +59,9 @@ export const gatewayOutlierDetection = (endpoints: Endpoints): OutlierDetection 
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
 
 /**
- * Outlier detection for the gateways that lead to an exporter of a ServiceImport. An unreachable datacenter must be
- * ejected at every gateway before a call has used up its attempts.
+ * Outlier detection for the mesh gateways through which a ServiceImport reaches an exporting datacenter. With several
+ * gateways, each is ejected after one failure, so that a call can fail over from an unreachable datacenter before it
+ * runs out of attempts.
  */
 const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
   ...EJECT_UNREACHABLE_DATACENTER,
@@ -68,8 +69,9 @@ const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
 })
 
 /**
- * Envoy retries only in the nearest zone that has a usable instance, so it must be able to eject a whole zone. The limit
- * also applies to 5xx responses, which must not push all calls onto a few instances.
+ * Raises the ejection limit to 50% for zone-aware routing. Envoy retries only in the nearest zone that has a usable
+ * instance, so it must be able to eject a whole zone. A higher limit would let 5xx responses push all calls onto a few
+ * instances.
  */
 const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? { max_ejection_percent: ALL / 2 } : {})
 

@@ -1,6 +1,6 @@
 /**
  * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
- * listener serves one request target.
+ * listener serves a single path.
  */
 import { type LocalApp, POD_LISTENERS_CONFIG, type PodListener, podListenersOf, type SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
@@ -10,18 +10,21 @@ import { kubeletFilter } from './kubelet-filter.ts'
 import { ANY_CERTIFICATE, atPort, localCluster } from './local-cluster.ts'
 import { addressOf, NO_TIMEOUTS, seconds } from './values.ts'
 
-/** Also the interval while the port is closed, when the application does not notice the attempts. */
+/**
+ * Minimum interval between Envoy's connection attempts for a TCP probe. Envoy also uses this interval while the port is
+ * closed, because refused attempts do not affect the application.
+ */
 const MIN_CONNECT_INTERVAL_MS = 250
 
-/** Returns the pod listeners in a sidecar's `Config`. */
+/** Returns the probe, lifecycle hook and metrics listeners in a sidecar's `Config`. */
 export const configuredPodListeners = ({ Config }: SidecarConfig): readonly PodListener[] =>
   podListenersOf(Config[POD_LISTENERS_CONFIG])
 
-/** Returns the name of a listener's cluster. */
+/** Returns the name of the cluster for a probe, lifecycle hook or metrics listener. */
 export const podListenerCluster = ({ kind, port, protocol }: PodListener): string =>
   `exposed_cluster_${port}_${kind === 'connect' ? 'tcp' : protocol === 'https' ? 'https' : 'http'}`
 
-/** Returns the clusters of the pod listeners. */
+/** Returns the Envoy clusters for the pod's probe, lifecycle hook and metrics listeners. */
 export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   // Of several listeners with the same cluster, the one with the shortest interval comes last and wins.
   const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
@@ -46,7 +49,10 @@ const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener):
   },
 })
 
-/** A cluster that carries no traffic, so no client can send bytes to the port. Envoy only connects and disconnects. */
+/**
+ * Builds the cluster for a `tcpSocket` probe. Envoy only health-checks the port and routes no traffic to it, so no
+ * client can send bytes to the application.
+ */
 function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): Cluster {
   const addresses = [...new Set([app.Address, app.FallbackAddress])].filter((each) => each !== '')
   const lb_endpoints = addresses.map((Address) => ({ endpoint: { address: addressOf({ Address, Port: app.Port }) } }))
@@ -54,7 +60,8 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
   return {
     ...{ name, type: 'STATIC', connect_timeout: '1s' },
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints }] },
-    // MySQL blocks an address other than loopback after many empty connections, and mesh traffic comes from the pod IP.
+    // Connect from loopback. MySQL blocks any other address after many empty connections, and blocking the pod IP would
+    // also block mesh traffic.
     upstream_bind_config: {
       source_address: { address: '127.0.0.1', port_value: 0 },
       extra_source_addresses: [{ address: { address: '::1', port_value: 0 } }],
@@ -63,7 +70,7 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
       {
         ...{ tcp_health_check: {}, reuse_connection: false, timeout: '1s' },
         ...{ healthy_threshold: 1, unhealthy_threshold: 1 },
-        // Without traffic, Envoy uses only the first two intervals.
+        // This cluster has no traffic, so Envoy uses only the two `no_traffic_*` intervals.
         no_traffic_interval: seconds(MIN_CONNECT_INTERVAL_MS),
         ...{ no_traffic_healthy_interval: interval, interval },
       },
@@ -71,7 +78,7 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
   }
 }
 
-/** Returns the pod listeners. */
+/** Returns the Envoy listeners for the pod's probes, lifecycle hooks and metrics. */
 export function podListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Address } = proxyConfig.Public
   return configuredPodListeners(proxyConfig).map((listener) => ({
@@ -94,7 +101,8 @@ function managerOf(listener: PodListener): Filter {
   const name = `exposed_path_filter_${kind}_${listenerPort}`
   const cluster = podListenerCluster(listener)
   const request_headers_to_remove = ['x-forwarded-proto'].filter((header) => !listener.headers?.includes(header))
-  // The kubelet and Prometheus have their own timeouts, and a preStop hook may take the whole grace period.
+  // Disable Envoy's timeouts. The kubelet and Prometheus have their own timeouts, and a preStop hook may take the whole
+  // grace period.
   const routes = matchesOf(listener).map((match) => ({
     match,
     route: { cluster, ...NO_TIMEOUTS },
@@ -116,7 +124,7 @@ const READS = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD'
 function matchesOf({ kind, target }: PodListener) {
   if (kind === 'connect') return []
   if (kind === 'request') return [{ prefix: '/', headers: [READS, { name: ':path', string_match: { exact: target } }] }]
-  // Web frameworks often redirect the metrics path to the same path with a slash.
+  // Web frameworks often redirect the metrics path to the same path with a trailing slash, so serve both.
   return [target, `${target}/`].map((path) => ({ path, headers: [READS] }))
 }
 

@@ -10,7 +10,10 @@ export interface EnvoyBuild {
   readonly version: string
   /** Envoy's TLS library, such as `BoringSSL`. */
   readonly tls: string
-  /** Whether Envoy can log denials: it has the extensions, and its cluster for the servers authenticates access logs. */
+  /**
+   * Whether Envoy can send denial logs: it has the required extensions, and its bootstrap adds credentials to access
+   * log streams.
+   */
   readonly reports?: boolean
 }
 

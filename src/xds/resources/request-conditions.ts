@@ -25,7 +25,7 @@ const reading = (keys: readonly string[], value: ValueMatcher): Permission => ({
 })
 const has = (...keys: readonly string[]): Permission => reading(keys, { present_match: true })
 
-/** Requests with a malformed path. */
+/** An RBAC permission that matches requests with a malformed path. */
 export const INVALID_REQUEST = has(REQUEST_METADATA_KEYS.invalid)
 
 /**

@@ -13,7 +13,7 @@ import type { HttpFilter } from './kinds.ts'
 /** The filter's name, and the namespace of its metadata. */
 export const REQUEST_READER = 'hanse.request_readings'
 
-/** Metadata keys. */
+/** The dynamic metadata keys that the Lua filter writes and the RBAC rules read. */
 export const REQUEST_METADATA_KEYS = {
   /** Set if the path is malformed, or the script has failed. */
   invalid: 'invalid',

@@ -54,7 +54,7 @@ const replacing = (regex: string, text: string) => ({
 
 const absolute = (path: string): string => (path.startsWith('/') ? path : `/${path}`)
 
-/** Both kinds of change keep the query string. */
+/** Returns the route fields that replace the full path or its prefix. The query string is preserved. */
 function pathFields(
   change: GatewayPathChange | null,
   matched: GatewayValueMatch,
@@ -86,8 +86,9 @@ const STATUS_CODES: Readonly<Record<number, Redirect['response_code']>> = {
 const HOST_HAS_PORT = { name: ':authority', string_match: { safe_regex: { regex: '.*:[0-9]+' } } }
 
 /**
- * Returns the routes that respond with a redirect. `Location` omits the scheme's default port. But Envoy can only keep
- * or replace the port of a Host header, so a request that has one there gets the default port spelled out.
+ * Returns the routes that respond with a redirect. `Location` omits the scheme's default port. The exception is a
+ * request whose Host header includes a port: Envoy can replace that port but not remove it, so `Location` then has an
+ * explicit `:80` or `:443`.
  */
 export function redirectRoutes(
   route: Route,
@@ -123,7 +124,10 @@ export const CORS_FILTER: HttpFilter = {
 /** The Gateway API's default. */
 const CORS_MAX_AGE_SECONDS = 5
 
-/** For a lone `*`, Envoy repeats the request's method or headers, which also holds for requests with credentials. */
+/**
+ * Formats allowed methods or headers. A list that contains `*` becomes just `*`. Envoy then echoes the requested method
+ * or headers, which works even for requests with credentials.
+ */
 const corsList = (items: readonly string[] | null): string => (items?.includes('*') ? '*' : (items ?? []).join(', '))
 
 /** Browsers send an origin in lower case and without the scheme's default port. */

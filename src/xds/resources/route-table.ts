@@ -31,19 +31,22 @@ const MILLION = 1_000_000
 export const tableRoutes = (table: RouteTable, upstreams: Upstreams): Route[] =>
   table.Routes.flatMap((route) => envoyRoutes(route, table, upstreams))
 
-/** What Envoy does with a share of a rule's requests. */
+/** A fraction of a rule's requests, with the Envoy routes and the cluster that handle it. */
 interface Share {
   /** The shares of a rule add up to 1. */
   readonly fraction: number
-  /** Envoy routes without the clusters. Only a redirect has several, which differ in their matches. */
+  /**
+   * The Envoy routes, with no cluster set yet. There is exactly one route, except that a redirect may need two with
+   * different matches.
+   */
   readonly routes: readonly Route[]
   readonly cluster?: WeightedCluster
 }
 
 /**
- * Returns the Envoy routes for one route of a table. Envoy has most settings per route and not per weighted cluster, so
- * shares with different settings get a route each. Envoy compares every `runtime_fraction` with the same random number,
- * which makes the fractions cumulative.
+ * Returns the Envoy routes for one route of a table. Most Envoy settings are per route rather than per weighted
+ * cluster, so backends with different settings each get their own route. Envoy compares every `runtime_fraction` with
+ * the same random number, which makes the fractions cumulative.
  */
 export function envoyRoutes(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): Route[] {
   const shares = sharesOf(route, table, upstreams)
@@ -107,7 +110,7 @@ interface Part {
   readonly timeoutMs: number
 }
 
-/** Returns no parts for an invalid target. */
+/** Returns a backend's weighted clusters; empty if the backend is invalid. */
 function partsOf(target: TableTarget, isGrpc: boolean, upstreams: Upstreams): readonly Part[] {
   const upstream = upstreams.get(target.Upstream)
   if (!upstream) return []
@@ -154,15 +157,16 @@ const DISABLED = -1
 const ENVOY_IDLE_TIMEOUT_MS = 300_000
 
 /**
- * Envoy's per-try timeout ends with the response headers. Without retries, the backend timeout is therefore applied as
- * the timeout of the whole request, which also covers the response body.
+ * Envoy's per-try timeout stops applying once the response headers arrive. Without retries, the backend timeout is
+ * therefore applied as the timeout of the whole request, which also covers the response body.
  */
 function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
   const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = route
   const limits = [request, Retry ? 0 : backend].filter((ms) => ms > 0)
   const unlimited = request !== 0 || backend !== 0 ? DISABLED : resolverMs || (Untimed || IsGrpc ? DISABLED : 0)
   const ms = limits.length > 0 ? Math.min(...limits) : unlimited
-  // The idle timeout must not end a request earlier than the rule says. A gateway otherwise keeps it against slow clients.
+  // Raise or disable the idle timeout if it would expire before the rule's timeout. In other cases a gateway keeps
+  // Envoy's default, as protection against slow clients.
   const longest = Math.max(request, backend)
   const idleMs = ms < 0 && (request < 0 || Untimed) ? DISABLED : longest > ENVOY_IDLE_TIMEOUT_MS ? longest : 0
   return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', idleMs) }
@@ -179,13 +183,16 @@ function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstream
       ...(Attempts > 0 ? { num_retries: Attempts } : {}),
       ...(Codes?.length ? { retriable_status_codes: Codes } : {}),
       ...(BackendTimeoutMs > 0 ? { per_try_timeout: seconds(BackendTimeoutMs) } : {}),
-      // Envoy waits for a random time below the interval, so that the first wait is BackoffMs on average.
+      // Envoy waits for a random time up to `base_interval`, so doubling makes the first wait BackoffMs on average.
       ...(BackoffMs > 0 ? { retry_back_off: { base_interval: seconds(2 * BackoffMs) } } : {}),
     },
   }
 }
 
-/** Envoy mirrors to a single cluster, so a service with a splitter gets the copies on its largest split. */
+/**
+ * Envoy mirrors to a single cluster, so if the service has a service-splitter, mirrored requests go to its largest
+ * split.
+ */
 function mirrorFields(mirrors: TableRoute['Filters']['Mirrors'], isGrpc: boolean, upstreams: Upstreams): Action {
   const policies = mirrors.flatMap((mirror) => {
     const cluster = partsOf(mirror, isGrpc, upstreams).toSorted((a, b) => b.fraction - a.fraction)[0]?.cluster.name

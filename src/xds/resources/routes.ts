@@ -61,7 +61,7 @@ function routeTo(
   match: Match,
   destination: RouteDestination | undefined,
 ): Route[] {
-  // An API gateway's rule without backends must not leave its requests to the next rule.
+  // An API gateway rule without backends responds with 500, so that its requests do not fall through to the next rule.
   if (nodeName === '') return [{ match, direct_response: { status: 500 } }]
   const node = upstream.Chain.Nodes?.[nodeName]
   if (!node) return []

@@ -27,7 +27,10 @@ const OWN_TRACING_KEYS = ['envoy_listener_tracing_json', 'envoy_tracing_json']
 export const accessLogsOf = ({ AccessLogs: own }: ProxyConfig, defaults: TelemetryDefaults | undefined): AccessLogs =>
   defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own
 
-/** Returns the default tracer and its cluster; undefined if tracing is off, or the proxy has its own tracer or no HTTP. */
+/**
+ * Returns the default tracer and its cluster; undefined if tracing is off, if the proxy has its own tracer, or for a
+ * mesh gateway (which handles no HTTP).
+ */
 export function defaultTracingOf(
   { Kind, Service, Config }: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
@@ -43,7 +46,10 @@ export function defaultTracingOf(
   return { tracing: { random_sampling: { value: samplingPercent }, provider }, cluster: collectorCluster(collector) }
 }
 
-/** Envoy connects to the collector itself, so the packet rules of a transparent proxy do not redirect the spans. */
+/**
+ * Returns the cluster for the OTLP collector. Spans go directly to the collector, because transparent proxy rules do
+ * not redirect Envoy's own connections.
+ */
 function collectorCluster({ host, port }: HostPort): Cluster {
   const lb_endpoints = [{ endpoint: { address: addressOf({ Address: host, Port: port }) } }]
   const load_assignment = { cluster_name: COLLECTOR_CLUSTER, endpoints: [{ lb_endpoints }] }

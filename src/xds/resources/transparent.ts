@@ -139,7 +139,10 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
   }
 }
 
-/** The name lists no pod, so the cluster and its filter chain stay unchanged while pods come and go. */
+/**
+ * Returns the name of the cluster for dialing a service's pods directly. The name does not depend on individual pods,
+ * so the cluster and its filter chain stay unchanged while pods come and go.
+ */
 function podsName(
   { TrustDomain, Datacenter }: SidecarConfig,
   { Service, PortName, SidecarPort }: TransparentPods,

@@ -1,7 +1,7 @@
 /**
  * The proxy setting `graceful_default_deny`. Closing a TCP service's connections also interrupts its allowed callers
  * (tcp-close.ts), and the switch to default-deny would do that to every service at once. With this setting, a change of
- * the mesh's default lets connections drain. Every other denial still closes them.
+ * the default intention policy lets connections drain. Every other denial still closes them.
  */
 import { type CallerPolicy, intentionPrecedence } from '#mesh'
 
@@ -10,7 +10,10 @@ const ALL_TO_ALL = intentionPrecedence('*', '*')
 export const hasGracefulDefaultDeny = (config: Readonly<Record<string, unknown>>): boolean =>
   String(config['graceful_default_deny']) === 'true'
 
-/** Whether a rule is an intention from `*` to `*`. One that denies a datacenter is a revocation, not a default. */
+/**
+ * Whether a rule is a `*` to `*` intention that acts as a default. A rule that denies one specific datacenter is
+ * treated as a revocation instead.
+ */
 const isDefault = ({ Source, Precedence, SourceDatacenter, Action }: CallerPolicy['Rules'][number]): boolean =>
   Source === '*' && Precedence === ALL_TO_ALL && (SourceDatacenter === '' || Action === 'allow')
 
@@ -19,11 +22,14 @@ const deniedDatacenters = ({ Rules }: CallerPolicy): readonly string[] =>
     .map(({ SourceDatacenter }) => SourceDatacenter)
     .filter((name) => name !== '')
 
-/** Whether a datacenter is newly evicted or denied. Its connections may still be draining after the switch. */
+/**
+ * Whether the new policy evicts or denies a datacenter that the old policy did not. This matters even under
+ * default-deny, because that datacenter's connections may still be draining after the switch to default-deny.
+ */
 export const deniesAnotherDatacenter = (before: CallerPolicy, now: CallerPolicy): boolean =>
   deniedDatacenters(now).some((name) => !deniedDatacenters(before).includes(name))
 
-/** Returns a policy with the default of another one: its default policy, and its intentions from `*` to `*`. */
+/** Returns a copy of `policy` that takes its `DefaultAllow` and its `*` to `*` intentions from `other`. */
 export const withDefaultOf = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
   DefaultAllow: other.DefaultAllow,
   Rules: [...policy.Rules.filter((rule) => !isDefault(rule)), ...other.Rules.filter(isDefault)],

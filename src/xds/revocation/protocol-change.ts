@@ -32,7 +32,10 @@ export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): Read
   return new Map([...l4Clusters(before)].filter(isNowL7))
 }
 
-/** Whether an L7 port has taken over the name of a cluster, or its service and application port. */
+/**
+ * Whether an L4 cluster was replaced by an L7 port, either with the same cluster name or with the same service and
+ * application port.
+ */
 function hasL7Successor(cluster: string, before: SidecarConfig, now: SidecarConfig): boolean {
   const old = servedPorts(before).find((each) => portClusterName(each) === cluster)
   return servedPorts(now).some(

@@ -8,7 +8,10 @@ import { isL7Protocol, type ProxyConfig } from '#mesh'
 import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, ProxyResources } from '../resources/kinds.ts'
 
-/** Short, because the connections of a removed port get no further intention updates. */
+/**
+ * How long the cluster of a removed port is kept. The time is short, because the connections of a removed port get no
+ * further intention updates.
+ */
 export const RETIREMENT_MS = 10_000
 /** The prefix of the clusters for the application and for the local services of extensions. */
 const LOCAL_PREFIX = 'local_'
@@ -36,7 +39,7 @@ export class RetiredClusters {
     return { ...resources, clusters: [...new Map(all.map((each) => [each.name, each])).values()] }
   }
 
-  /** @returns whether clusters have expired, and when the next ones will */
+  /** Drops expired clusters. Returns whether any were dropped, and the time of the next expiry. */
   step(nowMs: number): { readonly hasExpired: boolean; readonly nextMs: number | undefined } {
     const before = this.#batches.length
     for (const batch of this.#batches) batch.untilMs ??= nowMs + RETIREMENT_MS

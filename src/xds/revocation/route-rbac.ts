@@ -20,7 +20,7 @@ type Rbac = Message<'envoy.extensions.filters.http.rbac.v3.RBAC'>
 /**
  * Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables.
  *
- * @param denied - further callers to deny, which only the route tables name
+ * @param denied - additional callers to deny. They are added only to the route tables, not to the listeners.
  */
 export function withRouteRbac(resources: ProxyResources, denied?: Principal): ProxyResources {
   const routes: RouteConfiguration[] = []
@@ -34,7 +34,8 @@ export function withRouteRbac(resources: ProxyResources, denied?: Principal): Pr
       if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter
       const { route_config: inside, ...rest } = manager
-      // A position would denote another service's table once a filter chain is added or removed.
+      // Prefer the chain's name to its position. Positions shift when a chain is added or removed, so open connections
+      // could get another service's route table.
       const name = `${listener.name}#${(listener.filter_chain_matcher && chain.name) || position++}`
       routes.push(withOverrides({ ...inside, name }, rules))
       return { ...filter, typed_config: { ...rest, rds: { config_source: ADS, route_config_name: name } } }
@@ -74,7 +75,10 @@ function rbacOverridesOf(
   return found.length === 0 ? undefined : Object.fromEntries(found)
 }
 
-/** An RBAC filter has one action, so rules that list the allowed callers exclude the denied ones from each policy. */
+/**
+ * Adds denied callers to RBAC rules. An RBAC filter has a single action, so DENY rules get an extra policy, while ALLOW
+ * rules must exclude the callers from every policy.
+ */
 function denying(rules: NonNullable<Rbac['rules']>, denied: Principal): NonNullable<Rbac['rules']> {
   if (rules.action === 'DENY') {
     return { ...rules, policies: { ...rules.policies, issuer: { permissions: [{ any: true }], principals: [denied] } } }

@@ -44,7 +44,9 @@ interface L4Service {
   readonly service: string
   readonly said: CallerPolicy
   readonly clusters: readonly string[]
-  /** Whether a change of the mesh's default leaves its connections open. */
+  /**
+   * Whether the service's connections stay open when the default intention policy changes (`graceful_default_deny`).
+   */
   readonly isGraceful: boolean
 }
 
@@ -69,7 +71,8 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
     clusters: own.map(portClusterName),
     isGraceful: hasGracefulDefaultDeny(Config),
   }))
-  // The order must not depend on which service is the primary, because the route table's version depends on the order.
+  // Sort by name, so that the route table's version does not change when a different service becomes the sidecar's
+  // primary service.
   return services.sort((a, b) => (a.service < b.service ? -1 : 1))
 }
 
@@ -103,8 +106,9 @@ export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): re
 }
 
 /**
- * Drops the alias rules that `other` lacks. A migration adds and removes aliases without changing who may call, and
- * must not close connections. A real revocation also changes the rule for the caller's main name.
+ * Drops the alias rules that `other` lacks. A migration to qualified service names adds and removes aliases without
+ * changing who may call, and must not close connections. A real revocation also changes the rule for the caller's main
+ * name.
  */
 function withoutOwnAliases(policy: CallerPolicy, other: CallerPolicy): CallerPolicy {
   const keyOf = ({ Source, SourceDatacenter }: CallerPolicy['Rules'][number]) => `${SourceDatacenter}/${Source}`
@@ -251,7 +255,9 @@ export function healthCheckRoutes(
 ): RouteConfiguration {
   const rules = (enforcesIntentions(proxyConfig) ? l4Services(proxyConfig) : []).map(
     ({ service, said, isGraceful }) => {
-      // The default policy changes with a restart of the servers, so every Envoy misses that change.
+      // With `graceful_default_deny`, leave the default policy out of the version. Changing the default requires a
+      // server restart, so every reconnecting Envoy would appear to have missed a change and have its connections
+      // closed.
       const { DefaultAllow, Rules } = isGraceful ? withDefaultOf(said, DENY_ALL) : said
       return [
         ...[service, DefaultAllow],

@@ -2,8 +2,9 @@
  * Makes Envoy drain the connections that an application has open to a revoked datacenter.
  *
  * Such a datacenter has no endpoints, so new connections and requests fail or fail over at once. But Envoy never closes
- * a TCP connection or a running request because its endpoint was removed. Changing the filter chain closes them when the
- * drain ends. A built-in mesh gateway on the path closes them immediately.
+ * a TCP connection or a running request because its endpoint was removed. This module therefore changes the affected
+ * filter chains' metadata, so that Envoy drains and then closes those connections. A built-in mesh gateway on the path
+ * closes them immediately.
  */
 import type { ProxyConfig } from '#mesh'
 import { referencesOf } from '../delta/references.ts'
@@ -13,7 +14,7 @@ import { withChains } from '../resources/listener-settings.ts'
 export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   if (!('Clusters' in config) || !config.IssuerPolicy?.RevokedDatacenters.length) return resources
   const { RevokedDatacenters } = config.IssuerPolicy
-  /** The revoked datacenters that each cluster leads to. */
+  /** The revoked datacenters that each cluster routes to. */
   const byCluster = new Map(
     config.Clusters.flatMap(({ Name, Targets }) => {
       const revoked = RevokedDatacenters.filter((name) =>

@@ -1,6 +1,6 @@
 /**
  * Finds the service that a cluster calls, from the cluster's name and the config entries. The proxy's config cannot be
- * used, because a report may reach another server than the proxy's xDS stream.
+ * used, because a report may arrive at a different server from the one that has the proxy's xDS stream.
  *
  * A name is `[failover-target~<i>~][<prefix>~][service~][<selection>.]<service>.default.<dc>.internal.<trust domain>`;
  * see mesh/proxy-config/clusters.ts.
@@ -15,12 +15,12 @@ interface DestinationService {
 
 /** The service that a cluster calls. */
 export interface Callee extends DestinationService {
-  /** The same for an aggregate cluster and its members. */
+  /** A key that an aggregate cluster shares with its member clusters. */
   readonly group: string
   readonly isMember: boolean
 }
 
-/** What a name may refer to. */
+/** The config entries and prepared queries that are needed to map a cluster name to a service. */
 export interface CalleeSources {
   readonly entries: EntrySource
   /** Returns the service that a prepared query selects. */
@@ -28,14 +28,17 @@ export interface CalleeSources {
 }
 
 const CLUSTER = /^(?:failover-target~(\d+)~)?((.*~)?([^~]+)\.default\.([^.~]+)\.(internal|query)\.[^.]+\.consul)$/
-/** A named port, or an address behind a terminating gateway. */
+/** Matches the name prefix for a named port, or for an address behind a terminating gateway. */
 const SELECTION = /^(?:[^.]+\.port|destination\.[^.]+)\.(?=.)/
-/** Marks a service whose own name looks like a selection. */
+/**
+ * Matches the `service~` marker, which means that the dots belong to the service name (`v1.web`) and do not separate a
+ * subset, port or address.
+ */
 const DOTTED = /(?:^|~)service~$/
 const EXPORTER = 'exporter_'
 const CLUSTER_SET = 'clusterset_'
 
-/** Returns undefined for a cluster that calls no mesh service. */
+/** Returns the mesh service that an Envoy cluster connects to; undefined for any other cluster. */
 export function calleeOf(cluster: string, sources: CalleeSources): Callee | undefined {
   const [, index, name, prefix = '', target = '', datacenter = '', kind] = CLUSTER.exec(cluster) ?? []
   if (name === undefined) return undefined
@@ -62,7 +65,7 @@ function selected(target: string, entries: EntrySource): { readonly service: str
   return isSubset ? { service, subset } : { service: name, subset: '' }
 }
 
-/** Returns undefined if the service-resolver no longer lists that target. */
+/** Returns the failover target at `index` (from 1); undefined if the service-resolver no longer lists that target. */
 function failoverTarget(
   entries: EntrySource,
   { service, datacenter }: DestinationService,
@@ -71,7 +74,8 @@ function failoverTarget(
 ): DestinationService | undefined {
   const resolver = entries.get('service-resolver', service)
   if (!resolver?.Failover) return undefined
-  // The cluster is the end of a chain, so the chain that leads straight to it has the same failover targets.
+  // Compile a synthetic chain that redirects straight to the cluster's target. Failover depends only on that final
+  // target, so the result matches the proxy's real chain.
   const start = `${service}?start`
   const Redirect = { ...resolver.Redirect, Service: service, ServiceSubset: subset, Datacenter: datacenter, Peer: '' }
   const get: EntrySource['get'] = (kind, name) => {

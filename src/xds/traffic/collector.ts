@@ -11,12 +11,15 @@ import { type ClusterStats, readMetricsReport } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { samplesOf } from './samples.ts'
 
-/** How long the callee of a cluster is remembered, and for how many clusters. */
+/** TTL and maximum size of the cache that maps cluster names to called services. */
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
 
 interface KnownCallee {
   readonly callee: Callee | undefined
-  /** Whether the cluster's name alone gives the callee. It is then remembered for as long as reports name it. */
+  /**
+   * Whether the callee was derived from the cluster name alone, without reading state. Such an entry stays cached as
+   * long as the cluster keeps appearing in reports.
+   */
   readonly isFixed: boolean
   isKept: boolean
 }
@@ -34,7 +37,9 @@ export interface CollectorDependencies {
 export class EnvoyCollector {
   readonly #dependencies: CollectorDependencies
   readonly #callees = new Map<string, KnownCallee>()
-  /** A timer prunes `#callees`, because its names come from reports, and no further report may arrive. */
+  /**
+   * Prunes `#callees`. A timer is needed so that these client-supplied names are freed even if no more reports arrive.
+   */
   #expiry: Timer | undefined
 
   constructor(dependencies: CollectorDependencies) {
@@ -52,7 +57,7 @@ export class EnvoyCollector {
     }
     if (this.#callees.size >= CALLEES.max) this.#callees.clear()
     this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
-    // The callers of a terminating gateway have already counted what it forwards.
+    // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
     const samples = service.Kind === 'terminating-gateway' ? [] : samplesOf(clusters, (name) => this.#calleeOf(name))
     sink.report({ service: serviceOfProxy(service), proxy: proxyKey(node, service.ID) }, samples)
     this.#reportAdditional(proxy)
@@ -67,7 +72,10 @@ export class EnvoyCollector {
     this.#expiry = this.#callees.size > 0 ? clock.after(CALLEES.ttlMs, this.#forgetCallees) : undefined
   }
 
-  /** A shared sidecar calls as its first service. Its other services make no calls, but are not silent either. */
+  /**
+   * Records an empty report for each additional service of a sidecar. All outbound calls are attributed to the primary
+   * service, so the other services would otherwise appear not to be reporting.
+   */
   #reportAdditional({ node, service, rights }: ReportingProxy): void {
     const { sink, state } = this.#dependencies
     for (const id of additionalProxyIds(service)?.slice(0, MAX_ADDITIONAL_PROXIES) ?? []) {

@@ -12,7 +12,10 @@ const DATACENTER_CLUSTER = /^(?:([^.]+)\.internal\.[^.]+|server\.([^.]+))\.consu
 
 type Passed = { Connections: number; BytesSent: number; BytesReceived: number }
 
-/** Returns the report for one interval. The leader ignores the gateway's own datacenter, and unknown ones. */
+/**
+ * Returns the report for one interval. The leader ignores entries for the gateway's own datacenter and for unknown
+ * datacenters.
+ */
 function gatewayReport(
   { node, service, token }: ReportingProxy,
   clusters: ReadonlyMap<string, ClusterStats>,
@@ -37,8 +40,8 @@ function gatewayReport(
 }
 
 /**
- * Returns a function that passes a gateway's statistics on to the leader. Each gateway has at most one report under way,
- * so that reports do not pile up while there is no leader.
+ * Returns a function that passes a gateway's statistics on to the leader. Each gateway has at most one report in
+ * flight, so that reports do not pile up while there is no leader.
  */
 export function gatewayReporter(send: (report: GatewayTrafficRequest) => Promise<unknown>, log: Logger) {
   const pending = new Set<string>()

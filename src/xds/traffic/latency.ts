@@ -4,14 +4,15 @@
 import type { LatencyPoint } from '#codec'
 
 /**
- * Two neighbouring quantiles that differ by more than this factor are taken for two kinds of requests, such as fast and
- * delayed ones, with nothing between them.
+ * Adjacent quantiles are not interpolated if they differ by more than this factor. Such a gap suggests two distinct
+ * groups of requests, such as fast and delayed ones.
  */
 const MAX_SMOOTH_RATIO = 4
 
 /**
- * Envoy rounds response times down to whole milliseconds, and counts the value `n` below 10 as between `n` and
- * `n + 0.1`. This returns the time that it stands for, between `n` and `n + 1`.
+ * Compensates for Envoy's rounding of short response times. Envoy truncates to whole milliseconds, and its histogram
+ * reports a value `n` below 10 as between `n` and `n + 0.1`. This function stretches that to the true range, `n` to
+ * `n + 1`.
  */
 function unrounded(ms: number): number {
   if (ms === 0) return 0.5
@@ -20,8 +21,8 @@ function unrounded(ms: number): number {
 }
 
 /**
- * Each quantile is the time of the request with a certain rank. The requests between two known ranks are shared among
- * those two times and their mean.
+ * Approximates a latency distribution as (time, request count) points. The requests between two adjacent quantiles are
+ * distributed over the two quantiles' times and their geometric mean.
  *
  * @param quantiles - pairs of a quantile and its time, in ascending order
  * @returns points whose counts add up to `count`; none without quantiles

@@ -7,11 +7,14 @@
 import { GRPC_SERVER_ERRORS } from '#traffic'
 import { REPORTED_STATS } from './protocol.ts'
 
-/** Calls that ended with UNAVAILABLE, and with another server error, summed over all methods. */
+/** gRPC failure counts, summed over all methods: one for UNAVAILABLE, and one for all other server errors. */
 type GrpcStat = 'grpcUnavailable' | 'grpcErrors'
 type Stat = (typeof REPORTED_STATS)[keyof typeof REPORTED_STATS] | GrpcStat
 
-/** Counters are the increase since the previous report; `openConnections` is the current number. */
+/**
+ * One cluster's statistics in an Envoy metrics report. Counters are the increase since the previous report;
+ * `openConnections` is the current number.
+ */
 export interface ClusterStats extends Record<Stat, number> {
   /** The number of responses whose time was measured. */
   latency: number
@@ -19,24 +22,24 @@ export interface ClusterStats extends Record<Stat, number> {
   quantiles: number[]
 }
 
-/** The most clusters in one report. */
+/** Maximum number of clusters in one report. */
 export const MAX_REPORT_CLUSTERS = 2_000
-/** Envoy sends ten quantiles. */
+/** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
 const MAX_NAME_BYTES = 1_024
-/** More than a proxy can count in one interval. */
+/** Upper limit for reported values, higher than a proxy can count in one interval. */
 const MAX_VALUE = 2 ** 40
 
 const PREFIX = 'cluster.'
 /**
- * The grpc_stats filter counts calls in `<cluster>.grpc.<service>.<method>.<status>`. The client chooses the service and
- * the method, and the server the status, so such a name can end like any other.
+ * The grpc_stats filter counts calls in `<cluster>.grpc.<service>.<method>.<status>`. Applications control the last
+ * three components, so a gRPC statistic can have the same suffix as any other statistic. This infix distinguishes them.
  */
 const GRPC_INFIX = '.consul.grpc.'
 const GRPC_UNAVAILABLE = 14
 /**
- * How the names of the wanted statistics end. A trust domain ends in "consul", which also excludes the copies that
- * Envoy keeps under `<cluster>.retry`, `.external` and others.
+ * The name suffixes of the statistics to read. Non-gRPC suffixes start with `.consul`, the end of the trust domain,
+ * which excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
 const ENDINGS = [
   ...Object.entries(REPORTED_STATS).map(([name, stat]) => ({
@@ -51,9 +54,9 @@ const ENDINGS = [
   })),
 ]
 const isGrpc = (stat: Stat): stat is GrpcStat => stat === 'grpcErrors' || stat === 'grpcUnavailable'
-/** Mixes the last two bytes of a name. */
+/** Hashes the last two bytes of a name. */
 const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + name[end - 1]!) & 1023
-/** ENDINGS by their key. Most keys have none. */
+/** Lookup table from endingKey() to the matching ENDINGS. Most slots are empty. */
 const ENDINGS_BY_KEY = Array.from({ length: 1024 }, (_, key) => {
   const endings = ENDINGS.filter(({ bytes }) => endingKey(bytes, bytes.length) === key)
   return endings.length > 0 ? endings : undefined
@@ -81,7 +84,7 @@ interface Scope {
   readonly hasMethod: boolean
 }
 
-/** Reads nested messages in place. A caller passes the end of the message that it is in. */
+/** Reads nested protobuf messages without copying. Each `end` parameter is the end offset of the enclosing message. */
 class Cursor {
   readonly #bytes: Buffer
   readonly #view: DataView
@@ -118,7 +121,10 @@ class Cursor {
     return this.#view.getFloat64(this.at - 8, true)
   }
 
-  /** Reads a name. Only a wanted one is decoded, because that costs more than all else. */
+  /**
+   * Reads a statistic's name; undefined if the statistic is not needed. The suffix is checked on the raw bytes first,
+   * because decoding strings is the most expensive step.
+   */
   wantedName(end: number): { readonly stat: Stat; readonly cluster: string } | undefined {
     const stop = this.span(end)
     const start = this.at
@@ -140,7 +146,7 @@ class Cursor {
     return undefined
   }
 
-  /** Decodes a scope, unless it is the last one that had the same hash. */
+  /** Decodes a statistic's name without its last component. Results are cached, one per hash of the bytes. */
   #scope(start: number, length: number): Scope {
     let hash = length
     for (let at = start; at + 4 <= start + length; at += 4) hash = (Math.imul(hash, 31) + this.#view.getInt32(at)) | 0
@@ -195,7 +201,7 @@ const noStats = (): ClusterStats => ({
 })
 
 /**
- * Returns the statistics of the mesh's clusters, by the cluster's name in statistics.
+ * Returns the statistics of the mesh's clusters, keyed by each cluster's stat name.
  *
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
@@ -209,7 +215,8 @@ export function readMetricsReport(message: Buffer): Map<string, ClusterStats> {
     if (tag === TAG.family) readFamily(cursor, cursor.span(end), clusters, grpcCounts)
     else cursor.skip(tag, end)
   }
-  // These never add a cluster, because any caller can make an inbound method's name look like one.
+  // Add gRPC counts only to clusters that other statistics have reported. Any caller can craft a method name that makes
+  // an inbound statistic look like an upstream cluster's.
   for (const { cluster, stat, count } of grpcCounts) {
     const stats = clusters.get(cluster)
     if (stats) stats[stat] += count

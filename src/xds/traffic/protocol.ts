@@ -1,5 +1,5 @@
 /**
- * What Envoy's bootstrap and the server agree on for traffic reports.
+ * Constants for traffic reports, shared by the Envoy bootstrap generator and the server.
  */
 
 /** The gRPC method of Envoy's metrics service. */
@@ -7,20 +7,29 @@ export const METRICS_PATH = '/envoy.service.metrics.v3.MetricsService/StreamMetr
 /** The gRPC method of Envoy's access log service. */
 export const ACCESS_LOG_PATH = '/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs'
 
-/** The bootstrap's cluster for the Hanse servers. In a reporting Envoy, it authenticates every call. */
+/**
+ * The bootstrap's cluster for the Hanse servers. If traffic reports are enabled, the cluster adds the proxy's
+ * credentials to every call.
+ */
 export const XDS_SERVER_CLUSTER = 'local_agent'
-/** The key in Envoy's node metadata that is "true" if the bootstrap reports traffic. */
+/** The key in Envoy's node metadata that is "true" if the bootstrap enables traffic reports. */
 export const REPORTS_METADATA_KEY = 'hanse_reports'
 
 /** The Envoy extension that filters access logs with an expression. */
 export const CEL_FILTER = 'envoy.access_loggers.extension_filters.cel'
-/** An Envoy that was built without one of these would reject every listener that logs denials. */
+/**
+ * The Envoy extensions that denial logs require. An Envoy that lacks any of them would reject every listener that logs
+ * denials.
+ */
 export const DENIAL_LOG_EXTENSIONS = [CEL_FILTER, 'envoy.access_loggers.http_grpc', 'envoy.access_loggers.tcp_grpc']
 
-/** The most bytes in one message. Envoy sends about 10 kB for each upstream that it has called, and less for others. */
+/**
+ * Maximum size of one report message. Envoy sends about 10 kB for each upstream that it has called, and less for unused
+ * upstreams.
+ */
 export const MAX_REPORT_BYTES = 4 * 1024 * 1024
 
-/** The cluster statistics that a report needs, and the names under which the server keeps them. */
+/** Maps the Envoy cluster statistics that the server reads to their field names in ClusterStats. */
 export const REPORTED_STATS = {
   upstream_rq_completed: 'responses',
   upstream_rq_5xx: 'errors',

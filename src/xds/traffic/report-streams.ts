@@ -1,6 +1,6 @@
 /**
  * Authenticates and limits the gRPC streams on which Envoys report: the metrics service and the access log service. In
- * both, the first message names the proxy, and the server sends nothing until the stream ends.
+ * both, the first message identifies the proxy, and the server sends nothing until the stream ends.
  */
 import { aclError } from '#acl'
 import { type Clock, HanseError, type Metrics, messageOf, minorGcTrigger, networkOf } from '#base'
@@ -15,28 +15,28 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { LoginRenewal } from '../login-renewal.ts'
 import { MAX_REPORT_BYTES } from './protocol.ts'
 
-/** The memory of all messages that are still arriving. */
+/** Memory limits for partially received messages. */
 const BUDGET: BudgetLimits = { totalBytes: 16 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
 /** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
 const RATE = { bytesPerMs: 1_024, burstBytes: 2 * MAX_REPORT_BYTES, floorBytes: 16_000 }
 /**
- * V8 would collect the garbage of reports only when its young generation is full, and
- * let that grow to 100 MB.
+ * A minor GC is triggered after this many bytes of reports. Otherwise V8 would wait until its young generation is full,
+ * and let that generation grow to 100 MB.
  */
 const COLLECT_AFTER_BYTES = 4 * 1024 * 1024
 
-/** A registered proxy, as of the message that it has just sent. */
+/** The proxy that sent a report, with its registration and permissions at the time of that report. */
 export interface ReportingProxy {
   readonly node: string
   readonly service: NodeService
-  /** They include `service:write` on the proxy's service, except for a mesh gateway. */
+  /** The token's ACL permissions. They include `service:write` on the proxy's service, except for a mesh gateway. */
   readonly rights: AclPermissions
   readonly token: string
 }
 
 /** The dependencies of `ReportStreams`. */
 export interface ReportDependencies {
-  /** This server's node, on which a proxy is registered unless it names another. */
+  /** This server's node name, which is the default if a proxy reports no node. */
   readonly nodeName: string
   readonly endpoints: Pick<Endpoints, 'permissionsOf'>
   readonly state: State
@@ -45,10 +45,10 @@ export interface ReportDependencies {
   readonly metrics: Metrics
 }
 
-/** Handles one message. An error ends the stream, as a malformed report. */
+/** Handles one report message. If the handler throws, the report is treated as malformed and the stream is closed. */
 export type ReportHandler = (message: Buffer, proxy: ReportingProxy) => void
 
-/** Returns the service that a proxy speaks for: a sidecar's destination service, or the gateway itself. */
+/** Returns the service that a proxy represents: a sidecar's destination service, or the gateway itself. */
 export const serviceOfProxy = ({ Kind, Proxy: proxy, Service }: NodeService): string =>
   Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service
 
@@ -87,7 +87,8 @@ export class ReportStreams {
     const onAbort = () => ended.reject(call.signal.reason)
     call.signal.throwIfAborted()
     call.signal.addEventListener('abort', onAbort, { once: true })
-    // A report that waits for a window update stays in the budget meanwhile, which a busy server would exhaust.
+    // Enlarge the HTTP/2 flow control window. A partial report holds budgeted memory while it waits for a window
+    // update, and on a busy server such reports would exhaust the budget.
     call.widenWindow?.()
     call.onMessageLength?.((bytes) => {
       if (bytes > MAX_REPORT_BYTES) throw exhausted(`a report is above the limit of ${MAX_REPORT_BYTES} bytes`)
@@ -108,7 +109,10 @@ export class ReportStreams {
     }
   }
 
-  /** Synchronous unless the token must be fetched, so that nothing of a message outlives it. */
+  /**
+   * Authorizes and handles one message. Runs synchronously unless the token must be fetched, so that the message can be
+   * garbage-collected right away.
+   */
   #read(stream: Stream, message: Buffer): boolean | Promise<boolean> {
     this.#limitRate(stream, message.length)
     // The token and the registration are checked for every message, because either may change.
@@ -125,7 +129,7 @@ export class ReportStreams {
     if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || this.#dependencies.nodeName
     const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
-    // As with xDS, an Envoy may start before it is registered.
+    // Ignore reports from an unregistered proxy, but keep the stream open: an Envoy may start before it is registered.
     if (service !== undefined) {
       requireReporter(rights, service)
       decoded(() => stream.handle(message, { node, service, rights, token: call.metadata(TOKEN_METADATA_KEY) }))
@@ -158,14 +162,18 @@ interface Stream {
   lastMs: number
 }
 
-/** A mesh gateway in Kubernetes may write no service, because the controller registers it. */
+/**
+ * Whether the token may report mesh gateway traffic. This uses an event permission, because a mesh gateway in
+ * Kubernetes has no `service:write`: the controller registers the gateway.
+ */
 const reportsAsGateway = ({ allows }: AclPermissions): boolean => allows.eventWrite(GATEWAY_TRAFFIC_EVENT)
 
-/** @throws PERMISSION_DENIED, GrpcError */
+/** Checks that the token may send reports for this proxy. @throws PERMISSION_DENIED, GrpcError */
 function requireReporter(rights: AclPermissions, service: NodeService): void {
   if (service.Kind === 'mesh-gateway' && reportsAsGateway(rights)) return
   requireServiceWrite(rights, serviceOfProxy(service))
-  if (service.Kind === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the node ID does not name a proxy')
+  if (service.Kind === '')
+    throw new GrpcError(GRPC_STATUS.invalidArgument, 'the Envoy node ID refers to a service that is not a proxy')
 }
 
 const exhausted = (text: string) => new GrpcError(GRPC_STATUS.resourceExhausted, text)

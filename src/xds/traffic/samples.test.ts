@@ -1,5 +1,5 @@
 /**
- * Tests the way from a message of Envoy's metrics service to traffic samples.
+ * Tests the conversion of Envoy's metrics service messages to traffic samples.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,8 +2,8 @@
  * Converts the cluster statistics of one report to traffic samples.
  *
  * Envoy counts connections and attempts on the cluster of the endpoint, but responses and their times on the cluster
- * that the route names. With failover or a ServiceImport, that is an aggregate cluster. Its responses are then shared
- * among its members by their attempts.
+ * that the route points to. With failover or a ServiceImport, the route points to an aggregate cluster. The aggregate's
+ * responses are then attributed to its members in proportion to their attempts.
  */
 import type { TrafficSample } from '#codec'
 import type { Callee } from './callees.ts'
@@ -54,27 +54,35 @@ const connectionSample = ({ service, datacenter }: Callee, stats: ClusterStats):
 })
 
 /**
- * Envoy has no single count of failed requests, and those that it has overlap. Its own 503 or 504 for a gRPC call is also
- * counted as UNAVAILABLE. A timeout is also counted as a 504, unless the response had begun. Where the overlap is not
- * known, this takes the lower figure.
+ * Estimates the number of failed requests from Envoy's overlapping counters. A 503 or 504 that Envoy generates for a
+ * gRPC call is also counted as UNAVAILABLE. A timeout is also counted as a 504, unless the response had begun. If the
+ * overlap is unknown, the lower estimate is used.
  */
 const errorsOf = ({ errors, grpcUnavailable, grpcErrors, timeouts, gatewayTimeouts }: ClusterStats): number =>
   Math.max(errors, grpcUnavailable) + grpcErrors + Math.max(0, timeouts - gatewayTimeouts)
 
-/** A slow response belongs to an attempt of an earlier report, which leaves only its bytes as a sign of its member. */
+/**
+ * The statistics by which an aggregate cluster's responses are attributed to its members; the first nonzero statistic
+ * is used. A slow response's attempt was in an earlier report, so only the received bytes show which member sent the
+ * response.
+ */
 const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
-/** The time of a response may even come one report after its bytes. */
+/**
+ * Used for a report without responses. Latency can be reported one interval after the bytes, when only an open
+ * connection identifies the member.
+ */
 const LATE_WEIGHTS = [...WEIGHTS, 'openConnections'] as const
 
 function shareResponses(cluster: Member, members: readonly Member[]): void {
   const { responses, latency, quantiles } = cluster.stats
   const errors = errorsOf(cluster.stats)
-  // A response counts when it begins. Its time and its gRPC status may come in a later report.
+  // Envoy counts a response when it begins, but its latency and its gRPC status may come in a later report.
   if (responses === 0 && errors === 0 && latency === 0) return
   const points = latencyPoints(latency, quantiles)
   const weight = (responses > 0 ? WEIGHTS : LATE_WEIGHTS).find((each) => members.some(({ stats }) => stats[each] > 0))
   if (weight === undefined) {
-    // A time of an unknown member must not make an edge to a primary target that got no call.
+    // Drop latencies that cannot be attributed to a member. Recording them on the aggregate cluster would show traffic
+    // to a primary target that received no calls.
     const Latency = members.length > 0 && responses === 0 ? [] : points
     Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency })
     return

@@ -17,7 +17,7 @@ export const QUANTILES = [0, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 1]
 /** A counter or gauge, or a summary with a time for each of QUANTILES. */
 export type Value = number | { readonly count: number; readonly times: readonly number[] }
 
-/** Returns the latency points that the server makes of a summary. */
+/** Returns the latency points that the server derives from a summary. */
 export const pointsOf = (count: number, times: readonly number[]): LatencyPoint[] =>
   latencyPoints(
     count,
