@@ -7,9 +7,12 @@ import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } fr
 import { CUSTOM_RESOURCES, crdManifest } from '#kubernetes'
 
 const CHART = new URL('../charts/hanse/', import.meta.url)
-/** Declares the type of a value whose default is null or of another type. */
+/** Matches "(type: NAME)" in a values.yaml comment. It declares a value's type when the default does not imply it. */
 const TYPE = /\s*\(type: (\w+)\)/
-/** Marks the switch of an unsupported feature. Any sibling keys are accepted. */
+/**
+ * In values.yaml, this text ends the comment of the value that enables an unsupported feature. The chart then accepts
+ * any other keys in that value's section.
+ */
 const FURTHER = '(further values)'
 
 interface Value {
@@ -23,7 +26,7 @@ type Schema = Readonly<Record<string, unknown>>
 /** The generated files, keyed by their path in the chart. */
 export function chartFiles(): ReadonlyMap<string, string> {
   const document = parseDocument(readFileSync(new URL('values.yaml', CHART), 'utf8'))
-  if (!isMap(document.contents)) throw new Error('values.yaml is no map')
+  if (!isMap(document.contents)) throw new Error('Cannot generate the chart files: values.yaml is not a YAML map')
   const values: Value[] = []
   const schema = schemaOf(document.contents, '', values)
   return new Map([
@@ -38,7 +41,7 @@ export function chartFiles(): ReadonlyMap<string, string> {
   ])
 }
 
-/** Omits `x-takes`, which only `known-values.json` uses. */
+/** A JSON replacer that omits `x-takes` (a value's type or allowed values), which only `known-values.json` uses. */
 const withoutTypes = (key: string, value: unknown): unknown => (key === 'x-takes' ? undefined : value)
 
 function customResources(): string {
@@ -82,11 +85,12 @@ function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
       return [name, { description, ...(words && { examples: words }), 'x-takes': takes, ...(items && { items }) }]
     }),
   )
-  // templates/validate.yaml checks types and unknown keys instead: it coerces "3" to 3, and reports all errors at once.
+  // The schema does not check value types or unknown keys. templates/validate.yaml checks them, because it coerces "3"
+  // to 3, and reports all errors at once.
   return { type: 'object', properties, ...(takesFurther ? { additionalProperties: true } : {}) }
 }
 
-/** The parser attaches the comment of a map's first key to the map itself. */
+/** Returns the comment above a key. The YAML parser attaches the comment of a map's first key to the map itself. */
 function commentOf(pair: Pair, map: YAMLMap): string {
   const own = isScalar(pair.key) ? pair.key.commentBefore : undefined
   const text = own ?? (map.items[0] === pair ? map.commentBefore : undefined) ?? ''

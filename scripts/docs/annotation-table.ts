@@ -19,17 +19,17 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'connect-service': [
       'name, or list of names',
       '[derived](../kubernetes/sidecar-injection.md#service-names)',
-      'The service name. With namespaces it must not contain `_`. Without them, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
+      'The service name. If `global.enableConsulNamespaces` is on, the name must not contain `_`. If that value is off, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
     ],
     'connect-service-port': [
       'port number or name, or a list',
-      "the Service's `targetPort` with namespaces, otherwise the first container port",
+      "the Service's `targetPort` if `global.enableConsulNamespaces` is on, otherwise the first container port",
       "The application's port. A multi-port pod lists one port for each service.",
     ],
     'connect-service-upstreams': [
       'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
       'none',
-      "Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`. `NAMESPACE` requires `global.enableConsulNamespaces`, and defaults to the pod's.",
+      "Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`. `NAMESPACE` requires `global.enableConsulNamespaces`, and defaults to the pod's namespace.",
     ],
     'kubernetes-service': [
       'Service name',
@@ -41,7 +41,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
       'none',
       "Tags of the service instance. `$POD_NAME` is replaced by the pod's name, and `\\,` is a comma within a tag.",
     ],
-    'connect-service-tags': ['list', 'none', 'Further tags, appended to `service-tags`.'],
+    'connect-service-tags': ['list', 'none', 'Additional tags, appended to `service-tags`.'],
     'service-meta-KEY': [
       'string',
       'none',
@@ -62,12 +62,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'transparent-proxy-expose-metrics': [
       'boolean',
       '`global.enableConsulNamespaces`',
-      "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. With `enable-metrics`, it is merged with the sidecar's metrics.",
+      "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. With `enable-metrics`, the application's metrics from that path are merged with the sidecar's metrics.",
     ],
     'transparent-proxy-expose-prestop': [
       'boolean',
       '`global.enableConsulNamespaces`',
-      'Whether `preStop` hooks with `httpGet` are rewritten too. Any client that can reach the pod can then call them.',
+      'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Any client that can reach the pod can then call these hooks.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',
@@ -104,11 +104,11 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'envoy-extra-args': [
       'arguments, quoted as in a shell',
       'none',
-      "Added to Envoy's command line. A flag replaces the same flag of the injector.",
+      "Arguments to add to Envoy's command line. If the injector sets the same flag, your flag replaces it.",
     ],
     'sidecar-proxy-before-init-containers': [
       'boolean',
-      '`true` with namespaces, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
+      '`true` if `global.enableConsulNamespaces` is on, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
       "Whether Envoy starts before the pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29.",
     ],
     'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': [
@@ -157,9 +157,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
 export const ON_OTHER_OBJECTS: PlacedAnnotations = {
   'connect-inject': [
     'Namespace (label)',
-    '`true` or `false`: the default for the pods of the namespace. Requires `global.enableConsulNamespaces` or `connectInject.namespaceLabel`.',
+    'Whether pods in the namespace get a sidecar by default (`true` or `false`). Requires `global.enableConsulNamespaces` or `connectInject.namespaceLabel`.',
   ],
-  'transparent-proxy': ['Namespace (label)', "The default for the namespace's pods that lack this annotation."],
+  'transparent-proxy': [
+    'Namespace (label)',
+    'Whether pods in the namespace use transparent proxy by default. The pod annotation overrides this label.',
+  ],
   'service-name': [
     'ServiceAccount (annotation)',
     "The service that the account logs in as, instead of the account's own name.",
@@ -202,8 +205,8 @@ export const WRITTEN: PlacedAnnotations = {
     '`"true"` once the controller has bootstrapped ACLs during the first installation.',
   ],
   'hanse/gateway-uid': [
-    'The pods of a Gateway that runs in its own namespace',
-    'The UID of the Gateway, so that the pods of a deleted Gateway do not count for a new one with the same name.',
+    'Gateway pods that run in the namespace of their Gateway',
+    'The UID of the Gateway, so that the pods of a deleted Gateway are not mistaken for pods of a new Gateway with the same name.',
   ],
   'hanse/content': [
     'The objects that run a Gateway, such as its Deployment',

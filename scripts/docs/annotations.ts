@@ -7,9 +7,9 @@ import { ON_OTHER_OBJECTS, POD_SECTIONS, REJECTED, WRITTEN } from './annotation-
 import { code, differences, page, type Reference, sources, table } from './reference.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
-/** A call of an accessor of the class `Annotations`. Captures the first argument. */
+/** Matches a call such as `annotations.bool('name', false)`. Captures the first argument. */
 const ACCESSOR = /(?:\bannotations|new Annotations\([^)]*\))\s*\.\w+\(\s*('[^']+'|`[^`]+`|\w+)/g
-/** A constant with a whole key. */
+/** Matches a string literal that is a complete annotation or label key, including its prefix. */
 const KEY = /['`](?:(?:\$\{PREFIX\}|\$\{GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
 const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
 /** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
@@ -46,7 +46,10 @@ export function annotationsIn(source: string): readonly string[] {
     .map((name) => (name.endsWith('-') ? `${name}KEY` : name))
 }
 
-/** The annotations that have no effect, with the webhook's explanations for a pod that sets all of them. */
+/**
+ * Returns a table row for each annotation that has no effect. The explanations come from the warnings that the webhook
+ * returns for a pod that sets every annotation.
+ */
 function ignored(): readonly (readonly string[])[] {
   const warnings = ignoredAnnotationWarnings(new Proxy({}, { get: () => 'true' }))
   return warnings.map((warning) => {
@@ -75,7 +78,7 @@ otherwise. The webhook rejects a pod with an invalid value, and warns about an u
     '## On other objects',
     table(['Name', 'Set on', 'Effect'], rows(ON_OTHER_OBJECTS)),
     '## Set by Hanse',
-    `Do not set or change these. With \`enable-metrics\`, the webhook also adds \`prometheus.io/scrape\`, \`prometheus.io/port\` and
+    `Do not set or change the annotations and labels in this section. With \`enable-metrics\`, the webhook also adds \`prometheus.io/scrape\`, \`prometheus.io/port\` and
 \`prometheus.io/path\` to the pod.`,
     table(['Name', 'Set on', 'Meaning'], rows(WRITTEN)),
     '## Unsupported annotations',
@@ -85,7 +88,8 @@ otherwise. The webhook rejects a pod with an invalid value, and warns about an u
     table(['Annotation', 'Reason or alternative'], ignored()),
   ])
   const inCode = files.flatMap(([, source]) => annotationsIn(source))
-  // The webhook warns about every pod annotation that is not in its own list.
+  // The webhook warns about every pod annotation that is missing from KNOWN_POD_ANNOTATIONS, so that list must match
+  // the documented annotations.
   const onPods = Object.values(POD_SECTIONS).flatMap(Object.keys)
   const unlisted = differences([...KNOWN_POD_ANNOTATIONS, 'service-meta-KEY'], onPods)
   return { text, problems: [...differences(inCode, [...documented, ...REJECTED]), ...unlisted] }

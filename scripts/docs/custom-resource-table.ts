@@ -2,7 +2,7 @@
  * Descriptions and examples of the custom resources, for docs/reference/custom-resources.md.
  */
 
-/** Descriptions by field path. A pair refers to a shared type, whose fields are listed once. */
+/** Field descriptions, keyed by field path. A tuple marks a field whose type is documented in `SHARED_TYPES`. */
 export type Fields = Readonly<Record<string, string | readonly [sharedType: string, description: string]>>
 
 export interface Resource {
@@ -17,7 +17,7 @@ export interface Resource {
 
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
 const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
-const PEER_TARGET = 'Cluster peering is not supported: a target that names a peer has no endpoints.'
+const PEER_TARGET = 'Cluster peering is not supported: a target that sets `peer` has no endpoints.'
 const TIMEOUT = 'Default 15 s. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
@@ -27,7 +27,7 @@ const under = (prefix: string, fields: Fields): Fields =>
 /** Fields that mean the same wherever they appear, by name. */
 export const COMMON_FIELDS: Fields = {
   namespace:
-    "The service's [namespace](../kubernetes/namespaces.md#custom-resources). Without `global.enableConsulNamespaces`, only `default`.",
+    "The service's [namespace](../kubernetes/namespaces.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
   partition: 'Only `default` is supported.',
   requestHeaders: ['HeaderModifiers', 'Changes to request headers.'],
   responseHeaders: ['HeaderModifiers', 'Changes to response headers.'],
@@ -38,7 +38,7 @@ export const COMMON_FIELDS: Fields = {
   tlsMinVersion: 'The minimum TLS version: `TLS_AUTO`, or `TLSv1_0` to `TLSv1_3`.',
   tlsMaxVersion: 'The maximum TLS version.',
   cipherSuites: 'The cipher suites for TLS 1.2 and earlier.',
-  pathExact: 'Matches this exact path. Set only one of the three path fields.',
+  pathExact: 'Matches this exact path. Set only one of `pathExact`, `pathPrefix` and `pathRegex`.',
   pathPrefix: 'Matches paths with this prefix.',
   pathRegex: 'Matches paths against a regular expression.',
   methods: 'Matches any of these HTTP methods.',
@@ -89,7 +89,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
     spec: { protocol: 'http', maxInboundConnections: 1024 },
     fields: {
       protocol:
-        '`tcp` (default), `http`, `http2` or `grpc`. Routers, splitters and L7 intentions need one of the last three.',
+        '`tcp` (default), `http`, `http2` or `grpc`. Routers, splitters and L7 intentions need a protocol other than `tcp`.',
       ...PROXY_SETTINGS,
       externalSNI: 'The TLS server name (SNI) that callers send, for a service that another system manages.',
       'upstreamConfig.overrides': ['UpstreamConfig', "Settings for this service's calls to individual upstreams."],
@@ -147,7 +147,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
     fields: {
       connectTimeout: 'The timeout for connecting to an instance. Default 5 s.',
       requestTimeout: `The timeout for a request, unless its route sets one. ${TIMEOUT}`,
-      defaultSubset: 'The subset for callers that select none. Default: all instances.',
+      defaultSubset: 'The subset to use when a caller does not select a subset. Default: all instances.',
       subsets: 'Named groups of instances. Names consist of lower-case letters, digits and `-`.',
       'subsets.*.filter': "A filter expression that selects the subset's instances.",
       'subsets.*.onlyPassing':
@@ -260,7 +260,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
       'failoverPolicy.mode': NO_EFFECT,
       'failoverPolicy.regions': NO_EFFECT,
       'prioritizeByLocality.mode':
-        '`failover` or `none`: the default for the same field of ServiceResolver. Any other value is ignored.',
+        'The default for `prioritizeByLocality.mode` in ServiceResolver: `failover` or `none`. Any other value is ignored.',
     },
   },
   Mesh: {
@@ -280,8 +280,9 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
         insecureDisablePathNormalization: 'Stops Envoy from resolving `.` and `..` in paths.',
         mergeSlashes: 'Rewrites `/a//b` to `/a/b`.',
         pathWithEscapedSlashesAction:
-          'For `%2F` and `%5C`: `KEEP_UNCHANGED` (default), `REJECT_REQUEST`, `UNESCAPE_AND_REDIRECT` or `UNESCAPE_AND_FORWARD`.',
-        headersWithUnderscoresAction: '`ALLOW` (default), `REJECT_REQUEST` or `DROP_HEADER`.',
+          'How Envoy handles `%2F` and `%5C` in a path: `KEEP_UNCHANGED` (default), `REJECT_REQUEST`, `UNESCAPE_AND_REDIRECT` or `UNESCAPE_AND_FORWARD`.',
+        headersWithUnderscoresAction:
+          'How Envoy handles header names that contain `_`: `ALLOW` (default), `REJECT_REQUEST` or `DROP_HEADER`.',
       }),
       'peering.peerThroughMeshGateways': NO_EFFECT,
       validateClusters: NO_EFFECT,
@@ -306,7 +307,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
           'The `Host` headers that select the service. Default `NAME.ingress.*`. Not allowed on a `tcp` listener.',
         'services[].meta': 'Free-form metadata.',
       }),
-      defaults: 'Limits for services that do not set their own.',
+      defaults: 'Default limits for the services of the gateway. Each service can override them.',
     },
   },
   TerminatingGateway: {

@@ -29,7 +29,11 @@ const specOf = (kind: CustomResourceKind): Schema =>
 
 const link = (title: string): string => `[${title}](#${title.toLowerCase()})`
 
-/** @param object - the name to show for an object type */
+/**
+ * Returns the text of a field's Type column, such as "list of string".
+ *
+ * @param object - the name to show for an object type
+ */
 function typeOf(schema: Schema, object = 'object'): string {
   if (schema.items) return `list of ${typeOf(schema.items, object)}`
   if (schema.additionalProperties) return `map of ${typeOf(schema.additionalProperties, object)}`

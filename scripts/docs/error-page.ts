@@ -13,12 +13,15 @@ export interface Shown {
   readonly message: string
 }
 
-/** Returns the module of an error table file (`errors.ts` or `<topic>-errors.ts`), or undefined for any other file. */
+/**
+ * Returns the top-level folder in src/ that contains an error table file (`errors.ts` or `<topic>-errors.ts`), or
+ * undefined for any other file.
+ */
 export function tableFolder(path: string): string | undefined {
   return /^src\/([^/]+)\/(?:[^/]+\/)*(?:[\w-]+-)?errors\.ts$/.exec(path)?.[1]
 }
 
-/** A placeholder for a message's facts. Any field, list or number read from it prints as `…`. */
+/** A placeholder for the parameters of an error message. Any field, list or number read from it prints as `…`. */
 const ANY_FACT: unknown = new Proxy(() => undefined, {
   apply: () => ANY_FACT,
   get: (_, key) => {
@@ -48,7 +51,10 @@ export function generatedCells(code: string, { status, message }: Shown): string
 /** The generated cells of a row. Captures the code. */
 const GENERATED_CELLS = /^\| `([A-Z0-9_]+)` \| \d+ \|(?:\\\||[^|\n])*\|/gm
 
-/** Replaces the generated cells of every row. Missing and obsolete rows are reported, because they need an author. */
+/**
+ * Replaces the generated cells of every row. Missing and obsolete rows are only reported, because their other cells
+ * cannot be generated.
+ */
 export function updateErrorRows(errors: ReadonlyMap<string, Shown>, page: string): Reference {
   const documented = [...page.matchAll(GENERATED_CELLS)].map(([, code = '']) => code)
   const text = page.replaceAll(GENERATED_CELLS, (cells, code: string) => {

@@ -1,6 +1,6 @@
 /**
  * Descriptions of the HTTP routes, for docs/reference/http-routes.md. test/servers/rights-http.test.ts compares the
- * permissions with those that a server enforces.
+ * documented permissions with the permissions that a server enforces.
  */
 
 export type RouteDescription = readonly [purpose: string, permission: string, blocking?: 'index' | 'hash']
@@ -71,7 +71,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
   'Config entries': {
     'PUT /v1/config': [
       'Creates or replaces a config entry.',
-      `${ENTRY_WRITE}; service:read on services that it routes to`,
+      `${ENTRY_WRITE}; service:read on the services that the entry routes to`,
     ],
     'GET /v1/config/:kind': [
       'Lists the config entries of a kind.',
@@ -184,7 +184,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'DELETE /v1/kv/:key': ['Deletes a key, or a prefix with `?recurse`.', 'key:write'],
     'PUT /v1/txn': [
       'Runs key, node, service and check operations atomically.',
-      'those of each operation, such as key:write, node:write or service:write',
+      'the permissions of each operation, such as key:write, node:write or service:write',
     ],
     'PUT /v1/session/create': ['Creates a session.', 'session:write'],
     'PUT /v1/session/renew/:id': ["Renews a session's TTL.", 'session:write'],
@@ -289,52 +289,55 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
   },
   'Federation trust': {
     'GET /v1/federation/members': [
-      'Lists the members, the rotation and the protections (`hanse federation members`). Only the primary has the reports of the members.',
+      'Lists the member datacenters, the state of the credential rotation, and the security protections in effect (`hanse federation members`). Only the primary datacenter also returns the status that each member has reported.',
       'operator:read',
     ],
     'PUT /v1/federation/invitation': [
-      'Returns an `Invitation` for `Datacenter`, with optional `TTL` and `ConfigWritePrefixes` (`hanse federation invite`).',
+      'Creates and returns an `Invitation` to join the federation (`hanse federation invite`). The body specifies the `Datacenter` to invite, and optionally `TTL` and `ConfigWritePrefixes`.',
       'acl:write and operator:write',
     ],
     'PUT /v1/federation/join': [
-      'Makes this datacenter redeem `Invitation` (`hanse federation join`).',
+      'Joins this datacenter to a federation, using the `Invitation` in the body (`hanse federation join`).',
       'acl:write and operator:write',
     ],
     'PUT /v1/federation/grant': [
-      'Replaces the `ConfigWritePrefixes` of the invited `Datacenter` (`hanse federation grant`).',
+      'Sets which config entries an invited datacenter may write (`hanse federation grant`). The body specifies the `Datacenter` and its complete new list of `ConfigWritePrefixes`.',
       'acl:write and operator:write',
     ],
     'GET /v1/federation/server-ca': [
-      'In the primary: returns the CA for the federation secret, with its key if the primary has generated it. `Source` is `tls` until that CA is replaced.',
-      'operator:read; a global management token for the key',
+      'Returns the server CA to put in the federation secret. Works only in the primary datacenter. The response includes the private key if the primary generated the CA. While the servers still use the certificates from their `tls` settings, the response has `Source` set to `tls` and contains no CA.',
+      'operator:read; reading the private key requires a global management token',
     ],
-    'PUT /v1/federation/evict': ['Evicts `Datacenter` (`hanse federation evict`).', 'acl:write and operator:write'],
+    'PUT /v1/federation/evict': [
+      'Evicts a datacenter from the federation (`hanse federation evict`). The body specifies the `Datacenter`.',
+      'acl:write and operator:write',
+    ],
     'PUT /v1/federation/leave': [
-      'Retires `Datacenter`, by default the local one (`hanse federation leave`).',
+      'Makes a datacenter leave the federation (`hanse federation leave`). `Datacenter` in the body defaults to the local datacenter.',
       'acl:write and operator:write',
     ],
     'PUT /v1/federation/promote': [
-      'Makes `Candidate` the primary (`hanse federation promote`). `PrimaryLost` and `Force` correspond to the flags.',
+      'Promotes a secondary datacenter to primary (`hanse federation promote`). In the body, `Candidate` is the datacenter, and `PrimaryLost` and `Force` correspond to `-primary-lost` and `-force`.',
       'acl:write and operator:write, on a global token',
     ],
     'GET /v1/federation/exposed': [
-      "Lists a datacenter's tokens and auth methods from before a compromise (`hanse federation exposed`).",
+      "Lists a datacenter's tokens and auth methods that may have been exposed in a compromise (`hanse federation exposed`).",
       'acl:read',
     ],
     'PUT /v1/federation/exposed': [
-      'Applies `DeleteTokens`, `DeleteAuthMethods` and `Keep` to that list, and returns what is left of it.',
+      'Deletes tokens and auth methods that may have been exposed in a compromise (`DeleteTokens`, `DeleteAuthMethods`). `Keep` keeps the others and stops listing them. Returns the items that are still listed.',
       'acl:write',
     ],
     'GET /v1/federation/replication-token': [
-      "Returns the `SecretID` from the last rotation: a secondary's own replication token, or in the primary that of the federation secret. It is empty if there is none.",
+      "Returns the `SecretID` of the replication token that the last rotation created, or an empty value if there is none. A secondary datacenter returns its own token. The primary returns the federation secret's token.",
       'acl:write',
     ],
     'GET /v1/federation/rotation': [
-      'Returns the rotation in progress, or the last one. With `?target=` and optionally `&compromised`, also returns the plan for that target.',
+      'Returns the credential rotation that is in progress, or else the most recent rotation. With `?target=` and optionally `&compromised`, also returns the plan for rotating that target.',
       'operator:read; also acl:read with `compromised`',
     ],
     'PUT /v1/federation/rotation': [
-      'Starts the rotation of `Target` (`hanse federation rotate`). If `Compromised` covers tokens, `ManagementSecretID` must be a new UUID, which becomes the management token.',
+      'Starts rotating the credentials that `Target` in the body selects (`hanse federation rotate`). If `Compromised` is set and the target includes ACL tokens, set `ManagementSecretID` to a new UUID. That UUID becomes the secret of the new management token.',
       'acl:write and operator:write',
     ],
   },
@@ -362,11 +365,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'GET /v1/internal/proxies': ['Lists the connected proxies. `?service=` filters them by service.', 'service:read'],
     'GET /v1/internal/traffic': [
-      'Returns the observed traffic of services and edges in all datacenters. Takes `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=` and `?group=datacenter`.',
+      'Returns the observed traffic in all datacenters, per service and per caller-callee pair. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=` and `?group=datacenter`.',
       'service:read',
     ],
     'GET /v1/internal/traffic/series': [
-      'Returns the calls that `?service=` received and made, in steps. Takes `?window=`, `?end=` and `?datacenter=`.',
+      'Returns time series of the inbound and outbound calls of `?service=`. Accepts `?window=`, `?end=` and `?datacenter=`.',
       'service:read',
     ],
     'GET /v1/internal/proxy-snapshot/:id': [
@@ -382,15 +385,15 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'GET /v1/internal/kubernetes-secrets': [
-      "Reads the step of the rotation, and the controller's latest check of its Secrets.",
+      "Returns the current step of the credential rotation, and the controller's latest report on whether its Kubernetes Secrets are up to date.",
       'operator:read',
     ],
     'PUT /v1/internal/kubernetes-secrets': [
-      "Stores the controller's check of its Secrets. From then on, rotations wait for the controller.",
+      "Stores the controller's report on whether its Kubernetes Secrets are up to date. After the first report, credential rotations wait for the controller to update the Secrets.",
       'operator:write',
     ],
     'DELETE /v1/internal/kubernetes-secrets': [
-      'Stops rotations from waiting for a controller that no longer exists.',
+      'Stops credential rotations from waiting for a controller that no longer exists.',
       'operator:write',
     ],
     'GET /v1/internal/gateway-api': [
@@ -398,20 +401,26 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'mesh:read',
       'index',
     ],
-    'PUT /v1/internal/gateway-api': ['Publishes and removes up to 64 Gateway API gateways and routes.', 'mesh:write'],
+    'PUT /v1/internal/gateway-api': [
+      'Publishes or removes Gateway API gateways and routes, up to 64 per request.',
+      'mesh:write',
+    ],
     'GET /v1/internal/multi-cluster-services': [
       'Lists the Services that this cluster exports, and those that it imports.',
       'mesh:read and service_prefix:read',
       'index',
     ],
-    'PUT /v1/internal/multi-cluster-services': ['Publishes and removes up to 64 exports of Services.', 'mesh:write'],
+    'PUT /v1/internal/multi-cluster-services': [
+      'Publishes or removes ServiceExports, up to 64 per request.',
+      'mesh:write',
+    ],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller has published.',
       'mesh:read',
       'index',
     ],
     'PUT /v1/internal/kubernetes-services': [
-      'Publishes (`Put`) and removes (`Delete`) up to 64 Kubernetes Services.',
+      'Publishes (`Put`) or removes (`Delete`) Kubernetes Services, up to 64 per request.',
       'mesh:write',
     ],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],

@@ -8,7 +8,7 @@ import { emptyAgent, twoDatacenters } from '../../src/api/testing/fixture.ts'
 import { ROUTE_SECTIONS } from './http-route-table.ts'
 import { code, differences, page, type Reference, table } from './reference.ts'
 
-/** Converts a documented route to the server's form, in which a path with parameters is a prefix. */
+/** Converts a documented route to the prefix that the server registers: `GET /v1/kv/:key` becomes `GET /v1/kv/`. */
 export const servedAs = (route: string): string => route.replace(/(?<=\/):.*|\?.*/, '')
 
 /** Builds the HTTP API, without opening a port, and lists its routes. */
@@ -29,15 +29,15 @@ export async function routeReference(): Promise<Reference> {
     `Hanse serves [Consul's HTTP API](https://developer.hashicorp.com/consul/api-docs), which documents the parameters and bodies of these routes. Routes
 under \`/v1/internal\` exist for the CLI, the web UI and the built-in proxies. Failures are listed in [Errors](../errors.md).`,
     `**ACL** is the permission that the request's token needs when [ACLs](../operating/access-control.md) are enabled. Send the token in the
-\`X-Consul-Token\` header. A permission applies to the service, node, key or other object that the request names. A list omits the items that the
-token may not read. \`intention:read\` is implied by \`service:read\` on the destination, and \`intention:write\` is \`intentions = "write"\` in the
+\`X-Consul-Token\` header. A permission applies to the service, node, key or other object in the request. A list response omits the items that the
+token may not read. \`intention:read\` is implied by \`service:read\` on the destination. To grant \`intention:write\`, set \`intentions = "write"\` in the
 destination's service rule.`,
     `**Blocking** shows whether the route supports blocking queries:
 
 - \`index\`: pass the previous response's \`X-Consul-Index\` header as \`?index=\`.
 - \`hash\`: pass the previous response's \`X-Consul-ContentHash\` header as \`?hash=\`.
 
-The request then returns when the result changes, or after \`?wait=\` (by default 5 minutes, at most 10).`,
+A blocking query returns when the result changes, or after \`?wait=\` (by default 5 minutes, at most 10).`,
     ...Object.entries(ROUTE_SECTIONS).flatMap(([title, routes]) => [
       `## ${title}`,
       table(

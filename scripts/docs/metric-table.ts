@@ -57,7 +57,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     ),
     'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
     'hanse.traffic.proxies': gauge('Proxies that report their traffic to this server.'),
-    'hanse.traffic.stored_edges': gauge('Pairs of caller and callee of which this server holds traffic.'),
+    'hanse.traffic.stored_edges': gauge('Number of caller-callee pairs in the traffic history of this server.'),
     'hanse.traffic.stored_bytes': gauge('Size of the traffic history that this server holds in memory.'),
     'hanse.traffic.dropped_samples': counter(
       'Samples in traffic reports that this server dropped. `reason` is `invalid` or `limit`.',
@@ -67,10 +67,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Traffic queries that the server rejected because too many were waiting.',
     ),
     'hanse.traffic.denial_logs_dropped': counter(
-      "Messages of Envoys' logs of denied calls that the server did not read, because too many arrived.",
+      'Envoy access log messages about denied calls that the server dropped because they exceeded its rate limit.',
     ),
     'hanse.traffic.streams_refused': counter(
-      "Envoys' report streams that were ended for an invalid token, a malformed report or a limit.",
+      'Traffic report streams from Envoy that the server closed because the token was invalid, a report was malformed, or a limit was reached.',
     ),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
@@ -111,11 +111,14 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.store.stale_ms': gauge('How long this server took to catch up with etcd the last time, in milliseconds.'),
     'hanse.snapshot.restored': counter('Snapshots restored through this server.'),
     'hanse.backup.age': gauge(
-      "Seconds since the newest scheduled backup, or since the server's start if none is known.",
+      "Seconds since the newest scheduled backup, or since the server's start if the server knows of no backup.",
       'destination',
     ),
     'hanse.backup.failed': counter('Failed attempts to write, verify or prune scheduled backups.', 'destination'),
-    'hanse.backup.late': gauge('1 while the scheduled backups are late, otherwise 0.', 'destination'),
+    'hanse.backup.late': gauge(
+      '1 if the newest scheduled backup is older than two backup intervals, or if there is no known backup and the last attempt failed. Otherwise 0.',
+      'destination',
+    ),
     'hanse.audit.suppressed': counter('Reads and failed requests that the rate limit kept out of the audit log.'),
   },
   'Catalog size': {
@@ -134,7 +137,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.state.config_entries': gauge('Config entries.', 'datacenter', 'kind'),
     'consul.state.kv_entries': gauge('Keys in the key/value store.', 'datacenter'),
     'hanse.catalog.limit_reached': counter(
-      'Times that a limit left something out: `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `pod_virtual_ips` ([pods with a DNS name](../kubernetes/dns.md#namespaces-and-single-pods)), `service_exports` ([ServiceExports](../kubernetes/multi-cluster-services.md#limits)), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
+      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `pod_virtual_ips` ([pods with a DNS name](../kubernetes/dns.md#namespaces-and-single-pods)), `service_exports` ([ServiceExports](../kubernetes/multi-cluster-services.md#limits)), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
       'limit',
     ),
   },
@@ -214,7 +217,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.memberlist.msg.dead': counter('Times that a member was declared dead.'),
     'hanse.gossip.dropped': counter('Gossip messages that could not be read.'),
     'hanse.gossip.mismatch': counter(
-      'Gossip settings, such as the key, that differ from those of another member. Each mismatch counts at most once a minute.',
+      'Times that another gossip member was found to use a different setting, such as the encryption key. Each mismatch is counted at most once a minute.',
     ),
     'hanse.gossip.unroutable': counter('Gossip packets dropped because there was no route to the member.'),
     'hanse.gossip.streams_refused': counter('Incoming gossip streams that the server refused.'),
@@ -228,8 +231,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     ),
     'consul.runtime.alloc_bytes': gauge('Bytes of memory that the runtime has allocated.'),
     'consul.runtime.sys_bytes': gauge('Resident memory of the process, in bytes.'),
-    'consul.runtime.total_gc_pause_ns': gauge('Total garbage collection pause time since the start, in nanoseconds.'),
-    'consul.runtime.total_gc_runs': gauge('Garbage collections since the start.'),
+    'consul.runtime.total_gc_pause_ns': gauge(
+      'Total garbage collection pause time since the process started, in nanoseconds.',
+    ),
+    'consul.runtime.total_gc_runs': gauge('Garbage collections since the process started.'),
   },
 }
 

@@ -7,10 +7,13 @@ import { prometheusText } from '../../src/api/routes/metrics.ts'
 import { METRIC_SECTIONS, type Metric, type MetricType, UNEXPORTED } from './metric-table.ts'
 import { code, differences, page, type Reference, sources, table } from './reference.ts'
 
-/** A string with a metric's name, with the registry method and the labels if they are in the same call. */
+/**
+ * Matches a string literal that is a metric name. If the literal is an argument of a call such as `count()` or
+ * `gauge()`, also captures the method and the labels.
+ */
 const NAME =
   /(?:\b(count|gauge|sample|samplesOf)\()?['`]((?:consul|hanse)\.(?:[\w.-]|\$\{[^}]+\})+)['`](?:,[^{};']*?, \{([^{}]*)\},?\s*\))?/g
-/** Strings of the same form that name Envoy's stats tags, the CRDs' API group and Envoy filters. */
+/** Matches strings that only look like metric names: Envoy's stats tags, the CRDs' API group and Envoy filters. */
 const NOT_METRICS =
   /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.(?:request_readings|traffic_reports)$/
 const TYPES: Readonly<Record<string, MetricType>> = {
@@ -53,7 +56,7 @@ export function metricProblems(uses: readonly MetricUse[], described: Readonly<R
   return [...differences(names, Object.keys(described)), ...mismatches]
 }
 
-/** Takes the name from the server's own formatter. */
+/** Returns a metric's Prometheus name. Uses the server's formatter, so that the page matches the real output. */
 function prometheusName(name: string): string {
   const metrics = new Metrics()
   metrics.gauge(name, 0)
