@@ -1,5 +1,5 @@
 /**
- * ACL auth methods: validation of their configuration on write, and login.
+ * ACL auth methods: validates an auth method's configuration when it is written, and verifies bearer tokens at login.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */

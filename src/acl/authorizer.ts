@@ -28,8 +28,8 @@ export type DefaultPolicy = 'allow' | 'deny'
 /** The requested type of access. `list` applies only to keys. */
 export type Access = 'read' | 'list' | 'write'
 /**
- * Whether a token may read all, some or none of what a query could return. Determined from the ACL rules alone, not
- * from which records exist.
+ * Whether a token may read all, some or none of the records that a query could return. Determined from the ACL rules
+ * alone, not from which records exist.
  */
 export type ReadCoverage = 'all' | 'some' | 'none'
 
@@ -252,7 +252,10 @@ export class Authorizer {
     return this.#all('key', prefix, grantsWrite)
   }
 
-  /** Whether a service's intentions are readable. A wildcard is readable if those of any service that it matches are. */
+  /**
+   * Whether a service's intentions are readable. For a wildcard name, the token needs read access to the intentions of
+   * at least one matching service.
+   */
   intentionRead(name: string): boolean {
     if (isNamespaceWildcard(name)) {
       const samples = [name, ...this.#tables.intention.written.sampleNames()]
@@ -264,8 +267,9 @@ export class Authorizer {
   }
 
   /**
-   * Whether a service's intentions are writable. A wildcard is writable only if those of every service that it matches
-   * are. The names in the `default` namespace have no common prefix, so its wildcard needs the same access as `*`.
+   * Whether a service's intentions are writable. For a wildcard name, the token needs write access to the intentions of
+   * every matching service. Service names in the `default` namespace have no namespace prefix that a rule could match,
+   * so the wildcard for that namespace requires the same access as `*`.
    */
   intentionWrite(name: string): boolean {
     const namespace = wildcardNamespace(name)
@@ -325,7 +329,7 @@ export class Authorizer {
     return level === undefined ? otherwise : grants(level)
   }
 
-  /** Both the rules as written and the case-folded rules must grant access. */
+  /** Checks access to a named resource. Both the rules as written and the case-folded rules must grant access. */
   #named(resource: keyof NamedTables, name: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     if (!this.#grants(written.level(name), grants)) return false
@@ -334,7 +338,7 @@ export class Authorizer {
     return (folded === written && other === name) || this.#grants(folded.level(other), grants)
   }
 
-  /** Whether everything that begins with `prefix` is granted. */
+  /** Whether access is granted to every name that begins with `prefix`. */
   #all(resource: keyof NamedTables, prefix: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     const below = (table: RuleTable, from: string) =>

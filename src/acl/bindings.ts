@@ -119,9 +119,9 @@ export function matchingRules(
 }
 
 /**
- * Computes the links of a login's token.
+ * Computes the policies, roles and identities to attach to the token that a login creates.
  *
- * @param matching - see matchingRules()
+ * @param matching - the binding rules that match the identity, from matchingRules()
  * @param datacenter - the datacenter of the login, to which node identities are scoped
  * @returns undefined if no rule grants anything, in which case the login is denied
  * @throws HanseError BIND_NAME_INVALID if a matching rule produces an invalid name
@@ -171,7 +171,10 @@ function loginTarget(rule: ACLBindingRule, identity: LoginIdentity): Target {
   }
 }
 
-/** @throws BindTemplateError, HanseError BIND_NAME_INVALID or IDENTITY_INVALID */
+/**
+ * Resolves the policy, role or identity that a binding rule grants.
+ * @throws BindTemplateError, HanseError BIND_NAME_INVALID or IDENTITY_INVALID
+ */
 function targetOf(rule: ACLBindingRule, bindType: BindType, variables: ReadonlyMap<string, string>): Target {
   if (bindType === 'templated-policy') {
     const vars = rule.BindVars === null ? null : { Name: fillTemplate(rule.BindVars.Name, variables) }

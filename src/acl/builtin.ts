@@ -7,7 +7,7 @@ import { ACLPolicy, ACLToken } from '#codec'
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT_ID, GLOBAL_READ_ONLY_ID } from './builtin-ids.ts'
 import { policyHash, tokenHash } from './hashes.ts'
 
-/** All resources, in the order of the policies in the test vectors. */
+/** All ACL resources, in the order in which Consul's built-in policies list them in the test vectors. */
 const ALL_RESOURCES = [
   { scalar: 'acl' },
   { prefix: 'agent' },

@@ -89,7 +89,10 @@ interface Merged {
   readonly intentions: AccessLevel
 }
 
-/** @param normalize - normalizes names, so that equivalent names are merged */
+/**
+ * Merges the policies' rules for one resource type into one rule per name or prefix.
+ * @param normalize - normalizes names, so that equivalent names are merged
+ */
 function merged(
   policies: readonly PolicyRules[],
   resource: NamedResource,

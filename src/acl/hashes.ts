@@ -1,8 +1,8 @@
 /**
  * Content hashes of policies, roles and tokens, which a secondary uses to detect stale replicas.
  *
- * The hashed fields and their order match Consul's recorded objects, so that a mixed federation does not rewrite equal
- * objects. Accessors, secrets, timestamps and indexes are not hashed.
+ * The hashed fields and their order reproduce the hashes recorded from Consul. Replication between Hanse and Consul
+ * datacenters therefore does not rewrite unchanged objects. Accessors, secrets, timestamps and indexes are not hashed.
  *
  * Source: docs/protocol/rpc.md §4 "Hash fields"; field order derived from test/vectors/http-acl.json.
  */

@@ -46,7 +46,10 @@ export function syntheticPolicy(template: string, name: string, datacenters: rea
 
 type Holder = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** Returns the deduplicated synthetic policies of a token and its roles, in the order services, nodes, templates. */
+/**
+ * Returns the deduplicated synthetic policies of a token and its roles, in this order: service identities, node
+ * identities, templated policies.
+ */
 export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
   const services = mergeDatacenters(
     holders.flatMap((holder) => holder.ServiceIdentities ?? []),

@@ -104,7 +104,10 @@ export class KeySource {
     this.#clock = dependencies.clock
   }
 
-  /** @throws Error when keys cannot be fetched and none are cached */
+  /**
+   * Returns the keys, and fetches them if the cache has expired.
+   * @throws Error when keys cannot be fetched and none are cached
+   */
   async keys(): Promise<KeySet> {
     const place = this.#location
     if (place.type === 'keys') return { keys: place.keys, issuer: undefined }
@@ -119,7 +122,8 @@ export class KeySource {
   }
 
   /**
-   * Returns newer keys than those that failed to verify a token, or undefined if it is too early to refetch.
+   * Refetches the keys after the set `tried` failed to verify a token. Returns a newer key set, or undefined if it is
+   * too early to refetch.
    *
    * @throws Error when keys cannot be fetched
    */

@@ -105,8 +105,8 @@ const MAX_NAME_CHARACTERS = 253
 
 /**
  * Returns the pod that an authenticated token is bound to. The API server authenticates such a token only while the
- * pod exists. If the review does not name the pod, the token's claims do, and the API server has verified their
- * signature.
+ * pod exists. If the TokenReview result does not identify the pod, the pod is read from the token's claims. The claims
+ * can be trusted, because the API server has verified the token's signature.
  */
 function reviewedPod(review: JsonObject, bearerToken: string, Namespace: string): ACLKubernetesPod | undefined {
   const claims = jsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}

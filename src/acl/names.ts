@@ -29,7 +29,10 @@ export function authMethodNameProblem(name: string): string | undefined {
   return objectNameProblem(name, MAX_AUTH_METHOD_NAME_LENGTH)
 }
 
-/** Whether a service or node identity name is valid. These names end up in rules and certificates. */
+/**
+ * Whether a service or node identity name is valid. The character set is restricted because these names are inserted
+ * into ACL rules and certificates.
+ */
 export function isIdentityName(name: string): boolean {
   return name.length <= MAX_IDENTITY_NAME_LENGTH && IDENTITY_NAME.test(name)
 }
@@ -45,7 +48,8 @@ function lengthProblem(name: string, limit: number): string | undefined {
 }
 
 /**
- * The name on which a token needs `service:write` to get the private keys of a Gateway in the release's namespace. The
- * slash keeps every service identity from granting it.
+ * Returns the ACL resource name that protects the private keys of a Gateway in the Helm release's namespace. A token
+ * needs `service:write` on this name to get the keys. No service identity can grant that permission, because identity
+ * names cannot contain a slash.
  */
 export const gatewayKeysName = (gateway: string): string => `${gateway}/private-keys`

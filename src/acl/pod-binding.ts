@@ -1,6 +1,6 @@
 /**
- * Binds the token of a login to a Kubernetes pod. Such a token can act as the services that the controller has
- * registered for the pod; the servers derive them from the catalog when they resolve the token.
+ * Binds the ACL token that a login creates to a Kubernetes pod. Such a token can act as the services that the
+ * controller has registered for the pod. The servers look those services up in the catalog when they resolve the token.
  *
  * See docs/decisions/0018-pod-identity.md.
  */
@@ -9,8 +9,9 @@ import { serviceIdentityPolicy } from './identities.ts'
 import { isIdentityName } from './names.ts'
 
 /**
- * A binding rule of type `policy` with this name binds tokens to their pods. No such policy is stored. A server of an
- * earlier release therefore ignores the rule, whereas a new bind type would make it fail every matching login.
+ * The reserved policy name that makes a binding rule of type `policy` bind tokens to their pods. No such policy is
+ * stored, so a server of an earlier release ignores the rule. A new bind type is not an option, because such a server
+ * would fail every login that matches the rule.
  */
 export const POD_POLICY_NAME = 'builtin/kubernetes-pod'
 
@@ -23,11 +24,14 @@ type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>
 export const isPodRule = ({ BindType, BindName }: Binding): boolean =>
   BindType === 'policy' && BindName === POD_POLICY_NAME
 
-/** Whether a binding rule grants the service identity that is named like the ServiceAccount. */
+/** Whether a binding rule grants the service identity with the same name as the ServiceAccount. */
 export const isAccountRule = ({ BindType, BindName }: Binding): boolean =>
   BindType === 'service' && BindName === ACCOUNT_BIND_NAME
 
-/** What every service identity may read. A pod needs it to wait for its registration. */
+/**
+ * Grants read access to all services and nodes, as every service identity does. A pod that is not registered yet needs
+ * this access to wait for its registration.
+ */
 const DISCOVERY_POLICY = ACLPolicy.of({
   ID: POD_POLICY_NAME,
   Name: POD_POLICY_NAME,
@@ -35,7 +39,10 @@ const DISCOVERY_POLICY = ACLPolicy.of({
   Rules: 'service_prefix "" {\n\tpolicy = "read"\n}\nnode_prefix "" {\n\tpolicy = "read"\n}',
 })
 
-/** Returns the policies of a pod that is registered as these services. A name must be safe to insert into rules. */
+/**
+ * Returns the policies of a pod that is registered as these services. Skips names that are not valid identity names,
+ * because they are unsafe to insert into ACL rules.
+ */
 export function podPolicies(services: Iterable<string>): readonly ACLPolicy[] {
   const names = [...new Set(services)].filter(isIdentityName)
   return [DISCOVERY_POLICY, ...names.map((ServiceName) => serviceIdentityPolicy({ ServiceName, Datacenters: null }))]

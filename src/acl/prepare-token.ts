@@ -82,7 +82,7 @@ export function prepareChangedToken(
 }
 
 /**
- * Prepares a clone with the same permissions and expiration, and a new accessor and secret.
+ * Prepares a clone of a token, with the same permissions and expiration, and a new accessor and secret.
  *
  * @throws HanseError TOKEN_CHANGE_REFUSED for a token created by a login, because its clones would outlive a logout
  */
@@ -193,7 +193,7 @@ function expirationTime(given: ACLToken, wallMs: number, bounds: ExpirationBound
   return ExpirationTime ?? timeText(endMs)
 }
 
-/** RFC 3339 years have at most four digits. */
+/** The latest allowed expiration time, because RFC 3339 years have at most four digits. */
 const LAST_WALL_MS = Date.UTC(9999, 11, 31)
 
 function expirationOutside(side: 'less' | 'more', boundNs: number, ttlNs: number) {

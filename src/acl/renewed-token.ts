@@ -1,6 +1,7 @@
 /**
- * The token of a renewal: a login that a server makes for a pod whose first token is lost. The pod's Envoy keeps
- * presenting the lost token, so every reconnection is a renewal. All renewals of a pod therefore share one token.
+ * Chooses the ACL token for a renewal login, which a server performs on behalf of a pod whose original token is lost.
+ * The pod's Envoy keeps presenting the lost token, so every reconnection causes another renewal login. To avoid
+ * creating a token each time, all renewals for a pod share one token.
  */
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
@@ -15,13 +16,17 @@ export const RENEWAL_LOGIN_META = 'hanse-renewal'
 
 type Meta = Readonly<Record<string, string>> | null
 
-/** Returns a renewal's meta. It names the verified pod, so that the controller deletes the token with the pod. */
+/**
+ * Adds the verified pod's name and UID to the meta of a renewal login, so that the controller deletes the token when
+ * the pod is deleted.
+ */
 export const renewalMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
   pod === undefined ? meta : { ...meta, pod: `${pod.Namespace}/${pod.Name}`, uid: pod.UID }
 
 /**
- * Returns the token of the pod's earlier renewal if it is valid and has the same permissions. Otherwise returns the new
- * token, under the accessor ID that makes it replace the earlier one.
+ * Reuses the token from the pod's previous renewal login if that token has not expired and has the same permissions as
+ * `fresh`. Otherwise returns `fresh` with an accessor ID derived from the pod, so that storing it overwrites the
+ * previous token.
  *
  * @throws HanseError LOGIN_INVALID unless the identity is a Kubernetes ServiceAccount
  */
@@ -33,7 +38,8 @@ export function renewedToken(
   if (!variables.has('serviceaccount.uid')) {
     throw aclError('LOGIN_INVALID', { problem: 'only a login with a kubernetes auth method can be renewed' })
   }
-  // A token from a Secret names no pod. The description, which has the login's meta, tells such pods apart.
+  // A ServiceAccount token that is stored in a Secret does not identify a pod. Pods that use such a token are
+  // distinguished by the ACL token's description, which contains the login meta.
   const account = ['namespace', 'uid'].map((name) => variables.get(`serviceaccount.${name}`))
   const owner = JSON.stringify([fresh.AuthMethod, account, pod === undefined ? [fresh.Description] : pod.UID])
   const hex = createHash('sha256').update(owner).digest('hex')

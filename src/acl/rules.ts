@@ -82,7 +82,10 @@ function parseText(text: string): RuleObject {
   }
 }
 
-/** Flattens `{name: body}`, or lists of them for repeated keywords or names, into name and body pairs. */
+/**
+ * Flattens parsed rule blocks into [name, body] pairs. The input is `{name: body}`, with arrays wherever a keyword or
+ * name is repeated.
+ */
 function blocks(resource: NamedResource, value: RuleValue): [name: string, body: RuleObject][] {
   const found: [string, RuleObject][] = []
   for (const holder of listed(value)) {

@@ -1,17 +1,23 @@
 /**
- * Token assertions: what a server sends to an invited member in place of a global token's secret.
+ * Token assertions: signed, short-lived credentials that stand in for a global token's secret. A server sends an
+ * assertion when it forwards a request to a datacenter that joined the federation by invitation.
  *
  * An assertion is `hanse-assertion-1.<lookup hash>.<datacenter>.<expiry>.<signature>`. It authorizes requests in that
- * one datacenter until it expires, so the member cannot use it anywhere else.
+ * one datacenter until it expires, so the receiving datacenter cannot use it anywhere else.
  */
 import { foldCase, tokenLookupHash } from '#base'
 import { signWithToken, type VerifiableToken, verifyTokenSignature } from './token-keys.ts'
 
 const PREFIX = 'hanse-assertion-1.'
 const ASSERTION = /^hanse-assertion-1\.([\w-]{43})\.([\w-]{1,64})\.([1-9]\d{0,11})\.([\w-]{86})$/
-/** The minimum lifetime, which covers a blocking query and the clock skew between two datacenters. */
+/**
+ * An assertion's minimum lifetime, long enough to cover a blocking query and the clock skew between two datacenters.
+ */
 const LIFETIME_MS = 60 * 60_000
-/** Expiry times are rounded up to this interval, so that equal requests stay equal and can share one call. */
+/**
+ * Expiry times are rounded up to this interval, so that identical requests carry identical assertions and can be
+ * coalesced into one RPC.
+ */
 const ROUNDING_MS = 10 * 60_000
 
 export interface TokenAssertion {
@@ -31,14 +37,17 @@ export function assertionExpiry(wallMs: number): number {
   return Math.ceil((wallMs + LIFETIME_MS) / ROUNDING_MS) * ROUNDING_MS
 }
 
-/** Makes an assertion for one datacenter. The same arguments give the same assertion. */
+/**
+ * Creates a signed assertion that stands in for the token's secret in one datacenter. The same arguments give the same
+ * assertion.
+ */
 export function assertToken(secret: string, datacenter: string, wallMs: number): string {
   const lookupHash = tokenLookupHash(secret)
   const claims = claimsOf({ lookupHash, datacenter: foldCase(datacenter), expiresWallMs: assertionExpiry(wallMs) })
   return `${PREFIX}${claims}.${signWithToken(secret, 'assertion', Buffer.from(claims))}`
 }
 
-/** Parses an assertion without verifying it. @returns undefined for any other token */
+/** Parses an assertion without verifying it. @returns undefined if `token` is not an assertion */
 export function parseAssertion(token: string): TokenAssertion | undefined {
   const match = token.startsWith(PREFIX) ? ASSERTION.exec(token) : null
   if (match === null) return undefined
@@ -46,7 +55,10 @@ export function parseAssertion(token: string): TokenAssertion | undefined {
   return { lookupHash, datacenter, expiresWallMs: Number(seconds) * 1000, signature }
 }
 
-/** Whether the holder of `token` has made an assertion that has not expired. The caller checks the datacenter. */
+/**
+ * Whether the assertion is signed with the key of `token` and has not expired. The caller must check the assertion's
+ * datacenter.
+ */
 export function isAssertionOf(token: VerifiableToken, assertion: TokenAssertion, wallMs: number): boolean {
   if (wallMs >= assertion.expiresWallMs) return false
   return verifyTokenSignature(token, 'assertion', Buffer.from(claimsOf(assertion)), assertion.signature)

@@ -1,16 +1,17 @@
 /**
  * Proves the possession of an ACL token to a datacenter that must not learn the token's secret.
  *
- * A token's secret determines an Ed25519 key pair. A hashed replica of the token has a verifier in place of the
- * secret: the lookup hash and the public key. Neither can be presented as a token. Both let their holder test guesses
- * of the secret offline, which is hopeless for a UUID but not for a word that an operator chose: see isGuessable().
+ * An Ed25519 key pair is derived from the token's secret. A hashed replica of the token stores a verifier in place of
+ * the secret. The verifier consists of a hash of the secret, used for lookups, and the public key. Neither value can be
+ * presented as a token, but both allow an offline brute-force attack on the secret. A random UUID withstands that
+ * attack, whereas a word chosen by an operator may not: see isGuessable().
  */
 import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto'
 import { tokenLookupHash } from '#base'
 import type { ACLToken } from '#codec'
 import { ANONYMOUS_SECRET } from './builtin-ids.ts'
 
-/** What a signature is for. A signature that was made for one purpose is invalid for every other. */
+/** The domain separation label of a signature. A signature that was made for one purpose is invalid for every other. */
 export type SignaturePurpose = 'assertion' | 'promotion'
 
 /** A stored token, with either a secret or a verifier. */
@@ -36,7 +37,7 @@ export function publicKeyOf({ SecretID, Verifier }: VerifiableToken): string {
   return createPublicKey(privateKeyOf(SecretID)).export({ format: 'jwk' }).x ?? ''
 }
 
-/** Signs a message with the key that a token's secret determines. @returns the signature in base64url */
+/** Signs a message with the key derived from a token's secret. @returns the signature in base64url */
 export function signWithToken(secret: string, purpose: SignaturePurpose, message: Uint8Array): string {
   return sign(null, signedBytes(purpose, message), privateKeyOf(secret)).toString('base64url')
 }
@@ -57,8 +58,8 @@ export function verifyTokenSignature(
 }
 
 /**
- * Returns a token with a verifier in place of its secret. The empty secret is also safe in a server of an earlier
- * release, which takes an empty token for the anonymous one.
+ * Returns a token with a verifier in place of its secret. The resulting empty SecretID cannot be used to authenticate,
+ * even on a server of an earlier release, because such a server treats a request with an empty token as anonymous.
  */
 export function hashedToken(token: ACLToken): ACLToken {
   const { SecretID } = token
@@ -66,7 +67,10 @@ export function hashedToken(token: ACLToken): ACLToken {
   return { ...token, SecretID: '', Verifier: { LookupHash: tokenLookupHash(SecretID), PublicKey: publicKeyOf(token) } }
 }
 
-/** Whether a secret is too short to withstand offline guessing. Only a configured token can have such a secret. */
+/**
+ * Whether a secret is too short to withstand offline guessing. Only a token set in the configuration can have such a
+ * secret.
+ */
 export function isGuessable(secret: string): boolean {
   return secret !== '' && secret !== ANONYMOUS_SECRET && secret.length < MIN_UNGUESSABLE_CHARACTERS
 }

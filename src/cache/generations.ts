@@ -46,7 +46,10 @@ export class Generations {
     return Math.max(0, clock.wallMs() - (this.#current[0] ?? 0))
   }
 
-  /** @param ageMs - the current staleness: 0 if the state is always current, +∞ to disable all cached responses */
+  /**
+   * Publishes the staleness of the state to worker threads.
+   * @param ageMs - the current staleness: 0 if the state is always current, +∞ to disable all cached responses
+   */
   setAge(ageMs: number, clock: Clock): void {
     this.#current[0] = ageMs === 0 ? Number.POSITIVE_INFINITY : clock.wallMs() - ageMs
   }
@@ -75,7 +78,8 @@ export class Generations {
 }
 
 /**
- * The bodies that one worker is sending, by slot. The main thread does not reuse the memory of a pinned body.
+ * Per-slot reference counts (pins) on the cached response bodies that one worker thread is currently sending. The main
+ * thread does not reuse the memory of a pinned body.
  *
  * The worker pins and then checks the generation; the main thread increments the generation and then checks the pins.
  * At least one of the two threads therefore sees the other's write. Each worker has its own pins, which disappear if

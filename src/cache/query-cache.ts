@@ -1,9 +1,9 @@
 /**
  * The query cache: one shared result per query, invalidated when any state that it read changes.
  *
- * Identical queries share one result object and its rendered bytes, and all blocking queries on it share one
- * re-execution. A result is dropped when it is invalidated or by LRU eviction (bounded by count and by bytes), but
- * stays usable for requests that hold it or block on it.
+ * Identical queries share one result object and its rendered bytes, and a state change reruns the query only once for
+ * all requests that are blocked on it. A result is dropped when it is invalidated or by LRU eviction (bounded by count
+ * and by bytes), but stays usable for requests that hold it or block on it.
  */
 import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
@@ -129,7 +129,10 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
   }
 }
 
-/** Determines how long a token may use a cached result, and how it blocks for the next result. */
+/**
+ * The token-specific part of a cached result: tracks whether the token's permissions are unchanged, and provides the
+ * `wait` function for that token's blocking queries.
+ */
 export interface TokenScope<R> extends PermissionsValidity {
   wait: CachedResult<R>['wait']
 }
@@ -287,7 +290,7 @@ export class QueryCache {
     return true
   }
 
-  /** Accounts for the growth of a result's renderings, if the result is still cached. */
+  /** Adds the size change of a result's serialized forms to the cache's memory total, if the result is still cached. */
   rendered(key: string, result: QueryResult<QueryMeta>, bytes: number): void {
     const entry = this.#entries.get(key)
     if (entry?.result !== result) return
@@ -317,8 +320,8 @@ export class QueryCache {
     const unwatch = result.watch.onFire(() => {
       if (this.#entries.get(key)?.result === result) this.#drop(key)
     })
-    // Estimate the reply's size instead of relying on its rendered bytes. Some replies are never rendered: those that
-    // only feed a filtered query, and those read by DNS.
+    // Estimate the reply's size from its item count, because some replies are never serialized and so have no byte
+    // length. This applies to replies that are only the input of a filtered query, and to replies read by DNS.
     const replyBytes = Math.min(itemsOf(result.reply) * ITEM_BYTES, this.#limits.maxBytes * MAX_REPLY_SHARE)
     const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#entries.set(key, { result, unwatch, bytes })

@@ -1,5 +1,6 @@
 /**
- * A small LRU cache of one result's rendered formats. It is bounded because clients can request arbitrary format names.
+ * A small LRU cache of the serialized forms (renderings) of one query result, keyed by format. It is bounded because
+ * clients can request arbitrary format names.
  */
 
 /** Maximum renderings per result. The least recently used is evicted. */

@@ -1,6 +1,6 @@
 /**
- * The request cache: maps the raw bytes of a repeated request to its read plan. Polling clients send identical bytes
- * every time.
+ * The request cache: maps the raw bytes of a repeated request to its parsed form (the read plan). This works because
+ * polling clients send identical bytes every time.
  *
  * Parsing a request costs more than the rest of an in-memory read (`npm run bench -- http`). Blocking queries are not
  * cached: their URLs change with every index, and they block far longer than parsing takes.
@@ -11,9 +11,9 @@ export const MAX_CACHED_REQUESTS = 8192
 /** Longer requests are not cached. */
 const MAX_CACHEABLE_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
-/** Memory for the cached requests and their plans, without response bodies. */
+/** Memory limit for the cached requests and their read plans, without response bodies. */
 export const MAX_REQUEST_BYTES = 16 * 1024 * 1024
-/** Memory for the response bodies that the plans hold. */
+/** Memory limit for the response bodies that the cached read plans retain. */
 export const MAX_CACHED_BODY_BYTES = 64 * 1024 * 1024
 /** Approximate size of a plan with its arguments and response headers. */
 const PLAN_BYTES = 1_536
@@ -43,7 +43,7 @@ interface Entry<R> {
  */
 const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 
-/** A blocking query is never cached. */
+/** Whether a raw HTTP request may be cached. False for a blocking query, which has `index=` in its request line. */
 export const isCacheable = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
 
 /** A FIFO cache of parsed requests by their raw bytes, bounded by count and by memory. */
@@ -61,8 +61,8 @@ export class RequestCache<R extends SizedRequest> {
   }
 
   /**
-   * Caches a request and evicts the oldest requests that exceed the limits. Call `store()` again whenever the request's
-   * plan has produced a new response.
+   * Caches a request, then evicts the oldest requests until the cache is within its limits. Call `store()` again
+   * whenever the request's plan has produced a new response.
    */
   store(bytes: string, request: R): void {
     if (!isCacheable(bytes)) return

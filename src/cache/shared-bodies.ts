@@ -3,7 +3,7 @@
  * reuses.
  *
  * A SharedArrayBuffer per body would be freed only after every thread that saw it had run a full garbage collection,
- * and V8 does not count shared memory when it schedules one.
+ * and V8 does not count shared memory when it schedules garbage collections.
  */
 
 /** Maximum memory for bodies, across all threads. A page becomes resident only once it is written. */
@@ -30,7 +30,7 @@ export class SharedBodies {
     this.#free = [{ offset: 0, length: bytes }]
   }
 
-  /** The part of the block that is resident. */
+  /** The high-water mark of the shared block in bytes. Only memory below this mark is resident. */
   get touchedBytes(): number {
     return this.#touchedBytes
   }

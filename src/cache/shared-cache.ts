@@ -69,7 +69,7 @@ export class SharedCache {
 
   /**
    * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
-   * thread then serves it
+   * thread then serves the response itself
    */
   publish({ answer, body = NO_BODY, onInvalidated, used }: SharedCacheEntryInput): StoredEntry | undefined {
     const known = this.#entries.get(answer)
@@ -112,7 +112,7 @@ export class SharedCache {
     }
   }
 
-  /** @returns the length of the evicted body */
+  /** Evicts the oldest entry. @returns the length of the evicted body */
   #evictOldest(): number {
     const [oldest] = this.#entries
     if (oldest !== undefined) this.#invalidate(oldest[0])

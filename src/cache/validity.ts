@@ -2,9 +2,9 @@
  * Validity of a cached query result, for the caches that hold responses derived from it. Token validity
  * (`TokenValidity`) also tracks the permissions of the token that the result was filtered for.
  *
- * Those caches count only their own bytes against their memory limits. A `Validity` therefore does not retain the
- * reply. After the result is evicted, it does not retain the watch either, because the watch references everything that
- * was read (possibly every node).
+ * The response caches count only their own bytes against their memory limits. A `Validity` therefore does not retain
+ * the reply. After the result is evicted, it does not retain the watch either, because the watch references everything
+ * that was read (possibly every node).
  */
 import type { Watch } from '#state'
 

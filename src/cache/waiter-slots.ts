@@ -56,7 +56,7 @@ export class WaiterSlots {
     wait: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const end = new AbortController()
-    // The result is not available locally, only from `wait` (a forwarded query, for example), so `finish` does nothing.
+    // `finish` is a no-op, because only `wait` can produce the result (for example, by forwarding the query).
     const waiting = { finish: () => {}, fail: (error: unknown) => end.abort(error) }
     this.take(client, waiting)
     try {

@@ -81,7 +81,10 @@ export interface AclReads {
 /** Write accessors for the ACL tables. Puts and deletes return whether anything changed. */
 export interface AclWrites {
   putAclToken(token: ACLToken): boolean
-  /** Prevents two servers from concurrently giving the same secret to two tokens. Call it before putting the token. */
+  /**
+   * Reserves a secret, so that two servers cannot concurrently assign it to different tokens. Call it before putting
+   * the token.
+   */
   claimAclSecret(secret: string): void
   /**
    * Makes the commit fail if another server has written a local token since this transaction read the tokens. Has an

@@ -28,7 +28,10 @@ function copyHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
   return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
 }
 
-/** Returns the lookup hash of a token's secret, which a hashed replica stores in place of the secret. */
+/**
+ * Returns the hash of a token's secret, for the secret index. A token that was replicated without its secret has this
+ * hash in `Verifier`.
+ */
 function lookupHashes({ SecretID, Verifier }: ACLToken): readonly string[] {
   if (SecretID !== '') return [tokenLookupHash(SecretID)]
   return Verifier === null ? [] : [Verifier.LookupHash]

@@ -1,9 +1,9 @@
 /**
  * Declares the two single-record CA tables: the public roots and the signing CA.
  *
- * The signing CA has its own table for two reasons: its record changes whenever a block of serial numbers is reserved,
- * which must not wake blocking queries on the roots, and it holds a private key. The store's files are for servers
- * only.
+ * The signing CA has its own table for two reasons. First, its record changes whenever a block of serial numbers is
+ * reserved, and that must not wake blocking queries on the roots. Second, it holds a private key, which is also why
+ * only servers may access the store's files.
  */
 import { CAConfiguration, CARoot, list, map, string, struct, uint } from '#codec'
 import { joinKey } from './keys.ts'

@@ -35,7 +35,7 @@ export interface ServiceInstance {
 }
 
 export interface NodesReader {
-  /** Names are case-insensitive. */
+  /** Looks up a node by name, ignoring case. */
   get(name: string): Node | undefined
   byId(id: string): Node | undefined
   /** Sorted by name. */
@@ -47,7 +47,7 @@ export interface ServicesReader {
   ofNode(node: string): readonly NodeService[]
   get(node: string, id: string): NodeService | undefined
   named(name: string): readonly ServiceInstance[]
-  /** An empty `kind` selects ordinary services. */
+  /** Lists the instances of one service kind. An empty `kind` selects ordinary services. */
   ofKind(kind: string): readonly ServiceInstance[]
   /** Proxies whose destination is `name`, and Connect-native instances of the service `name`. */
   connectFor(name: string): readonly ServiceInstance[]
@@ -102,11 +102,13 @@ export interface CatalogReads {
   readonly coordinates: CoordinatesReader
   readonly virtualAddresses: VirtualIpsReader
   /**
-   * The health view of a service. Watches fire on changes to its instances, their nodes and their checks. For
-   * `connect`, see connectFor().
+   * Returns a service's instances, each with its node and checks. Watches fire on changes to its instances, their nodes
+   * and their checks. For `connect`, see connectFor().
    */
   instances(name: string, options?: { readonly connect?: boolean }): readonly CheckServiceNode[]
-  /** The health view of all services. Watches fire on any node, instance or check change. */
+  /**
+   * Returns all service instances, each with its node and checks. Watches fire on any node, instance or check change.
+   */
   allInstances(): readonly CheckServiceNode[]
 }
 
@@ -131,7 +133,7 @@ export interface CatalogWrites {
   putCheck(check: HealthCheck): boolean
   /** Deletes a check and invalidates dependent sessions. */
   deleteCheck(node: string, checkId: string): boolean
-  /** @throws STATE_MISSING_NODE */
+  /** Stores a node's network coordinate. @throws STATE_MISSING_NODE */
   putCoordinate(coordinate: NodeCoordinate): boolean
   /** Virtual IP allocations are serialized, so that no two services get the same address. */
   putVirtualAddress(address: ServiceVirtualIp): boolean
@@ -326,7 +328,7 @@ function addToNode(plan: WritePlan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
 }
 
-/** @throws STATE_MISSING_NODE */
+/** Returns a node's row, and tracks the read. @throws STATE_MISSING_NODE */
 function requireNode(plan: WritePlan, name: string): Row<Node> {
   const { nodes } = plan.tables()
   const key = nodeKey(name)
@@ -347,7 +349,7 @@ function deleteAll<T extends object>(
 }
 
 function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
-  /** With `bulk`, the node's children may be deleted across several transactions. */
+  /** Deletes a node. With `bulk`, the node's children may be deleted across several transactions. */
   const deleteNode = (name: string, bulk: boolean): boolean => {
     const { nodes, services, checks, coordinates } = plan.tables()
     const key = nodeKey(name)
@@ -446,7 +448,8 @@ function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteC
       const key = checkKey(check.Node, check.CheckID)
       const old = checks.get(key)
       if (old?.value.ServiceID !== check.ServiceID) addToNode(plan, node.key)
-      // No session can depend on a check that is new or already critical.
+      // Invalidate sessions only when an existing check turns critical. No session can depend on a check that is new or
+      // already critical.
       if (check.Status === 'critical' && old !== undefined && old.value.Status !== 'critical') {
         invalidateSessionsOfCheck(plan, node.key, key)
       }

@@ -24,7 +24,7 @@ export const configEntryShape: RecordSchema<ConfigEntry> = {
     writer.string(entry.Kind)
     writer.raw(encodeConfigEntry(entry))
   },
-  /** @throws TypeError for a kind that was added in a later Hanse version */
+  /** Decodes a stored config entry. @throws TypeError for a kind that was added in a later Hanse version */
   read(reader) {
     const kind = reader.string()
     if (!isConfigEntryKind(kind)) throw new TypeError(`unknown kind "${kind}"`)

@@ -16,7 +16,7 @@ export const stateError = errorTable({
     status: 500,
     message: (facts: { found: number; known: number }) =>
       `Cannot read the state: it has schema version ${facts.found}, but this release supports up to ${facts.known}`,
-    hint: () => 'Start the version of Hanse that wrote it, or a newer one',
+    hint: () => 'Start the version of Hanse that wrote this state, or a newer one',
   },
   STATE_CLOSED: { status: 500, message: () => 'Cannot use the state: it is closed' },
   STATE_STREAM_LOST: {

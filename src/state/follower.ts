@@ -164,7 +164,7 @@ export class StoreFollower {
     }
   }
 
-  /** @param acquireMigrationLease - waits until no other server is migrating records */
+  /** The retry loop of #load(). @param acquireMigrationLease - waits until no other server is migrating records */
   async #loadUntilCurrent(acquireMigrationLease: () => Promise<void>): Promise<LoadedTables> {
     let base = this.#tables.base
     for (let loads = 1; loads <= MAX_LOADS; loads++) {

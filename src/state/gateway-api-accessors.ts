@@ -8,7 +8,9 @@ import type { WritePlan } from './plan.ts'
 import { type Table, values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
-/** Lists are sorted by key. Names of gateways and services are case-insensitive. */
+/**
+ * Reads Gateway API gateways and routes. Lists are sorted by key. Names of gateways and services are case-insensitive.
+ */
 export interface GatewayApiReads {
   readonly kubernetesGateways: {
     get(service: string): KubernetesGateway | undefined

@@ -17,7 +17,7 @@ export function joinKey(table: string, ...parts: readonly string[]): string {
   return rawKey(...parts)
 }
 
-/** Joins parts without validation. For parts that are already valid or are only used in comparisons. */
+/** Joins key parts without validation. Use it for parts that are already valid or are only used in comparisons. */
 export function rawKey(first = '', ...others: readonly string[]): string {
   let key = first
   // Concatenation is much faster than join(), which matters because every record lookup builds a key.

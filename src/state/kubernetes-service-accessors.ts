@@ -10,7 +10,7 @@ import type { ReadSource } from './tables.ts'
 
 /** Looks up Kubernetes Services. Lists are sorted by ID. */
 export interface KubernetesServicesReader {
-  /** Returns the records that lead to a mesh service, whose name is case-insensitive. */
+  /** Returns the Kubernetes Services that map to a mesh service. The service name is case-insensitive. */
   ofService(service: string): readonly KubernetesService[]
   all(): readonly KubernetesService[]
 }

@@ -1,8 +1,8 @@
 /**
  * Declares the table of Kubernetes Services.
  *
- * The table needs no schema version: servers of earlier releases ignore the keys of a table that they do not know, and
- * keep them in their snapshots.
+ * This table does not require a higher schema version, because servers of earlier releases ignore records of unknown
+ * tables and preserve those records in snapshots.
  */
 import { foldCase } from '#base'
 import { KubernetesService } from '#codec'

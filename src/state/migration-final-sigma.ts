@@ -168,11 +168,11 @@ function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: K
 }
 
 /**
- * Returns '' if the name is free, or else the first free suffix, such as "-2". A name also counts as free if the record
- * that holds it has the same name under the old rule (plain lower-casing). Both records are then the same object, which
- * an earlier Hanse version wrote again under the old key.
+ * Returns '' if the name is free, or else the first free suffix, such as "-2". A name is also treated as free if the
+ * existing record's name is equal under the old rule (plain lower-casing). In that case the two records are the same
+ * object: it was already migrated, and an earlier Hanse version then wrote it under the old key again.
  *
- * @param first - the first suffix number to try; pass 2 for a saved original, which always needs a suffix
+ * @param first - the first suffix number to try; pass 2 for the backup copy of an entry, which always needs a suffix
  */
 function freeSuffix(place: KeyParts, spelling: string, taken: ReadonlyMap<string, string>, first = 1): string {
   for (let number = first; ; number++) {

@@ -8,7 +8,7 @@ import type { WritePlan } from './plan.ts'
 import { type Table, values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
-/** An export's ID is `namespace/name`. Lists are sorted by key. */
+/** Reads ServiceExports and the multi-cluster settings. An export's ID is `namespace/name`. Lists are sorted by key. */
 export interface MultiClusterReads {
   isMultiClusterEnabled(): boolean
   readonly serviceExports: {

@@ -1,8 +1,8 @@
 /**
  * Declares the tables of Multi-Cluster Services.
  *
- * The tables need no schema version: servers of earlier releases ignore the keys of a table that they do not know, and
- * keep them in their snapshots.
+ * These tables do not require a higher schema version, because servers of earlier releases ignore records of unknown
+ * tables and preserve those records in snapshots.
  */
 import { AbsentExports, MultiClusterSettings, ServiceExport } from '#codec'
 import { joinKey } from './keys.ts'

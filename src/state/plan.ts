@@ -140,7 +140,7 @@ export class WritePlan {
     return this.#revision + this.#tables.base
   }
 
-  /** @throws STATE_TRANSACTION_OVER */
+  /** Returns the tables, including this write's tentative changes. @throws STATE_TRANSACTION_OVER */
   tables(): Tables {
     if (this.#closed) throw stateError('STATE_TRANSACTION_OVER', {})
     return this.#tables
@@ -320,7 +320,7 @@ export class WritePlan {
   }
 
   /**
-   * Fits changes that cannot be split into rounds into one transaction. If there are too many keys, a single catch-all
+   * Shrinks a write that must be committed as a single transaction. If there are too many keys, a single catch-all
    * tombstone replaces the individual tombstones.
    */
   #fitted(writes: Map<string, Planned>): Map<string, Planned> {
@@ -339,7 +339,7 @@ export class WritePlan {
 }
 
 /**
- * Makes concurrent writes to a table conflict, so that they commit one at a time. For tables whose records are
+ * Makes concurrent writes to a table conflict, so that they commit one at a time. Used for tables whose records are
  * validated against each other.
  */
 export function serializeTableWrites(

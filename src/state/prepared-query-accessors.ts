@@ -25,7 +25,10 @@ export interface PreparedQueryReads {
 }
 
 export interface PreparedQueryWrites {
-  /** @throws STATE_SESSION_INVALID; STATE_NAME_TAKEN when another query has the same name */
+  /**
+   * Creates or updates a prepared query.
+   * @throws STATE_SESSION_INVALID; STATE_NAME_TAKEN when another query has the same name
+   */
   putPreparedQuery(query: PreparedQuery): boolean
   deletePreparedQuery(id: string): boolean
 }

@@ -6,7 +6,7 @@
  * - The target store keeps its unique ID (`DataSet`), and records the ID of the store in which the restored data
  *   originated.
  * - The index base is set so that no index decreases.
- * - Every record that is missing from the dump counts as just deleted.
+ * - Every record that is missing from the dump is treated as deleted at the index of the restore.
  * - Certificate serial numbers skip far past any that may have been issued since the dump.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
@@ -54,8 +54,8 @@ export class RestoredRecordValidator {
   readonly #tables = new Tables(0)
 
   /**
-   * A record with an earlier schema is accepted, because it is migrated on load. @throws STATE_RECORD_CORRUPT,
-   * STATE_SCHEMA_NEWER
+   * Validates one record. A record with an earlier schema is accepted, because it is migrated on load. @throws
+   * STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER
    */
   check({ key, value }: KeyValueRecord): void {
     if (key === HEADER_KEY) decodeHeader(value)

@@ -82,7 +82,10 @@ export class ServiceNames {
     this.#index = Math.max(this.#index, index)
   }
 
-  /** @param total - the number of distinct spellings and tags, if known; the scan stops once it has found them all */
+  /**
+   * Collects a service's tags from its instances, for each spelling of its name.
+   * @param total - the number of distinct spellings and tags, if known; the scan stops once it has found them all
+   */
   #tagsOf(name: string, total = Number.POSITIVE_INFINITY): Names | undefined {
     const rows = this.#services.bucket('name', name)
     if (rows === undefined || rows.size === 0) return undefined

@@ -51,7 +51,10 @@ export interface SessionReads {
 }
 
 export interface SessionWrites {
-  /** @throws STATE_MISSING_NODE, STATE_MISSING_CHECK, STATE_CHECK_CRITICAL */
+  /**
+   * Stores a session after validating its node and checks.
+   * @throws STATE_MISSING_NODE, STATE_MISSING_CHECK, STATE_CHECK_CRITICAL
+   */
   putSession(session: Session): boolean
   /** Resets the session's TTL. @returns the session, or undefined if it does not exist */
   renewSession(id: string): Session | undefined
@@ -187,7 +190,7 @@ function invalidateSession(plan: WritePlan, { key, value }: Row<Session>): void 
   const { sessions, sessionRenewals } = plan.tables()
   releaseLocks(plan, key, value)
   deleteQueriesOfSession(plan, key)
-  // Write the session and its renewal record atomically, because a session without that record would never expire.
+  // Delete the session and its renewal record atomically, because a session without that record would never expire.
   plan.together(() => {
     plan.delete(sessionRenewals, key, true)
     plan.delete(sessions, key, true)

@@ -3,7 +3,7 @@
  *
  * A renewal is a separate record, so that it does not change the session's index or wake blocking queries. A lock-delay
  * stores a duration rather than a deadline: the leader times it with its own clock and then deletes the record. Each
- * table has a single tombstone slot, because finer ones would not be worth the extra keys.
+ * table has a single tombstone slot, because finer-grained slots would not be worth the extra store keys.
  */
 import { foldCase } from '#base'
 import { Session, string, struct, uint } from '#codec'
@@ -52,7 +52,7 @@ export const sessionRenewalsTable: TableDeclaration<SessionRenewal> = {
   slots: () => ['session-renewals'],
 }
 
-/** The lock-delay of a key whose holder's session was invalidated. */
+/** A lock-delay on a KV key. It starts when the session that held the key's lock is invalidated. */
 export const LockDelay = struct('LockDelay', {
   Key: string,
   DelayNs: uint,

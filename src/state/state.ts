@@ -320,7 +320,10 @@ export class State {
     return { outcome, planned: plan.transaction() }
   }
 
-  /** @returns the revision, or undefined on a conflict, after the conflicting changes have been applied locally */
+  /**
+   * Commits a transaction and returns its revision. On a conflict, waits until the conflicting changes have been
+   * applied locally, and returns undefined.
+   */
   async #commit({ transaction }: PlannedTransaction): Promise<number | undefined> {
     const startedMs = this.#clock.nowMs()
     let result: CommitResult | undefined

@@ -244,7 +244,10 @@ export class Table<T extends object> {
     this.#link(row, undefined)
   }
 
-  /** @param index - the initial change index of any bucket created for the row */
+  /**
+   * Adds a row to the table and its secondary indexes.
+   * @param index - the initial change index of any bucket created for the row
+   */
   #link(row: Row<T>, index: number | undefined): void {
     this.#rows.set(row.key, row)
     this.#sorted.put(row)
@@ -286,7 +289,8 @@ export class Table<T extends object> {
         if (stay.includes(value)) continue
         const bucket = buckets.get(value)
         bucket?.delete(old.order)
-        // The bucket was created by a write that is being rolled back, so no query has read the bucket.
+        // An empty bucket with index 0 was created by a write that is being rolled back. No query has read it, so it
+        // can be dropped immediately.
         if (bucket?.size === 0 && bucket.index === 0) buckets.delete(value)
       }
     }

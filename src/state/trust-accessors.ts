@@ -1,5 +1,6 @@
 /**
- * Read and write accessors for federation trust: the trust record, the members' reports and the local secrets.
+ * Read and write accessors for federation trust: the trust record (which lists the member datacenters), their status
+ * reports, and this datacenter's own secrets.
  */
 import { FederationTrust, type MemberReport, TrustSecret } from '#codec'
 import type { WritePlan } from './plan.ts'
@@ -9,9 +10,12 @@ import type { ReadSource } from './tables.ts'
 import { federationTrustKey } from './trust-declarations.ts'
 
 export interface TrustReads {
-  /** Returns undefined until the primary has created the record, or until a secondary has replicated it. */
+  /**
+   * Returns the federation's trust record, or undefined if it has not yet been created (in the primary) or replicated
+   * (in a secondary).
+   */
   federationTrust(): FederationTrust | undefined
-  /** The latest report of each member. Only the primary stores reports. */
+  /** The latest status report from each member datacenter. Only the primary stores reports. */
   readonly memberReports: {
     get(datacenter: string): MemberReport | undefined
     all(): readonly MemberReport[]
@@ -22,11 +26,11 @@ export interface TrustReads {
   }
 }
 
-/** Each write returns whether anything changed. */
+/** Write accessors for the federation trust tables. Each write returns whether anything changed. */
 export interface TrustWrites {
   /** Changes the trust record in the primary, and raises its version if anything changed. */
   updateFederationTrust(change: (trust: FederationTrust) => FederationTrust): boolean
-  /** Stores a trust record with the version that it has, as a replica. */
+  /** Stores a trust record as given, without incrementing its version. Used for replication, for example. */
   putFederationTrust(trust: FederationTrust): boolean
   putMemberReport(report: MemberReport): boolean
   deleteMemberReport(datacenter: string): boolean

@@ -1,5 +1,6 @@
 /**
- * Declares the tables of federation trust: the replicated trust record, the members' reports and the local secrets.
+ * Declares the federation trust tables: the replicated trust record (which lists the member datacenters), their status
+ * reports, and this datacenter's own secrets.
  */
 import { FederationTrust, MemberReport, TrustSecret } from '#codec'
 import { joinKey } from './keys.ts'

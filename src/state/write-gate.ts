@@ -16,14 +16,18 @@ export class WriteGate {
   readonly #queues = new Map<string, Waiter[]>()
   #turns = 0
 
-  /** Returns a writer's place in the order of arrival. The writer keeps it for all of its waits. */
+  /**
+   * Returns an arrival sequence number. A writer passes the same number to every waitFor() call, so it keeps its
+   * priority.
+   */
   nextTurn(): number {
     return this.#turns++
   }
 
   /**
-   * Returns the first key that another writer holds or is waiting for. A writer that has waited yields only to holders.
-   * Otherwise, writers that need two free keys could move between the two queues for ever, and block the event loop.
+   * Returns the first key that another writer holds or is waiting for. Once a writer has waited (`waitedKey` is set),
+   * only locked keys block it, not queued writers. Without this rule, writers that need the same two unlocked keys
+   * could bounce between the two queues forever and block the event loop.
    */
   blockedBy(keys: Iterable<string>, waitedKey?: string): string | undefined {
     for (const key of keys) {
@@ -36,7 +40,10 @@ export class WriteGate {
     for (const key of keys) this.#held.add(key)
   }
 
-  /** Wakes the oldest waiter first. Otherwise the queue of one key could keep taking the other keys from their queues. */
+  /**
+   * Unlocks keys and wakes the first waiter of each key, oldest waiter first. In a fixed key order, writers queued on
+   * one key could repeatedly lock the other keys too, and starve the writers queued on those.
+   */
   release(keys: Iterable<string>): void {
     const awaited: { readonly key: string; readonly turn: number }[] = []
     for (const key of keys) {
