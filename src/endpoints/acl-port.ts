@@ -25,7 +25,10 @@ export interface AclPort {
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
   readonly replicatesTokens: boolean
-  /** Whether `acl.tokens.local_management` is set. Local tokens then work before the primary was ever reached. */
+  /**
+   * Whether `acl.tokens.local_management` is set. If so, local tokens work even before this datacenter first reaches
+   * the primary datacenter.
+   */
   readonly hasLocalManagement?: boolean
   /**
    * Returns the secret with which this datacenter calls the primary: its member credential, or else its replication

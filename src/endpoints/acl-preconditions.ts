@@ -2,8 +2,8 @@
  * ACL preconditions for writes: the token, role and policy records that a token's permissions derive from.
  *
  * A write commits only if these records are unchanged since it was authorized. Otherwise the server catches up with the
- * store and authorizes it again. A token that was deleted or lost a permission therefore cannot write, even through a
- * server that has not seen the change yet.
+ * store and authorizes the write again. A token that was deleted or lost a permission therefore cannot write, even
+ * through a server that has not seen the change yet.
  */
 import type { State, Watch } from '#state'
 import { podRegistrationsOf } from './acl/pod-permissions.ts'
@@ -13,7 +13,7 @@ import { podRegistrationsOf } from './acl/pod-permissions.ts'
  * change to a role or policy beyond this limit takes effect only once this server receives the change.
  */
 const MAX_LINKS = 32
-/** The same limit for the registrations of a token's pod. */
+/** Maximum number of a pod's service registrations that become write preconditions for the pod's token. */
 const MAX_POD_REGISTRATIONS = 8
 
 /** The subset of `State` that an operation may use. */

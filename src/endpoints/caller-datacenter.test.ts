@@ -35,7 +35,7 @@ async function datacenters(context: TestContext) {
   return all
 }
 
-/** Forwards a call of dc3 as a follower in dc1 does. */
+/** Simulates a follower in dc1 that forwards a call from dc3 to its leader. */
 async function throughFollower(callLeader: ServersPort['callLeader']): Promise<string> {
   const servers = { leading: false, callLeader } as ServersPort
   const forward = createLeaderForwarder(whoCalls, servers, serverOf('dc3'), 'dc1') ?? assert.fail()

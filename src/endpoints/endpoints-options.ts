@@ -16,7 +16,10 @@ export interface EndpointsOptions {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled; true by default. */
   readonly isFederated?: boolean
-  /** `Proxy.Config` values for bootstraps, which apply unless a registration or a config entry sets them. */
+  /**
+   * Default `Proxy.Config` values for Envoy bootstrap configs, which apply unless a registration or a config entry sets
+   * them.
+   */
   readonly bootstrapDefaults?: Readonly<Record<string, boolean>>
   readonly state: State
   readonly router: Router
@@ -30,7 +33,7 @@ export interface EndpointsOptions {
   readonly minSessionTtlMs?: number
   /** `limits.kv_max_value_size`: maximum size of a KV value, in bytes. */
   readonly maxValueBytes?: number
-  /** `default_query_time`, `max_query_time`, `limits.rpc_client_timeout`. */
+  /** Query timeouts, from `default_query_time`, `max_query_time` and `limits.rpc_client_timeout`. */
   readonly waits?: QueryTimeouts
   /** ACL settings. If unset, everything is allowed. */
   readonly acl?: AclPort

@@ -126,7 +126,7 @@ export class Endpoints {
     this.#audited = new AuditedCalls({
       ...options,
       permissionsOf: (operation, args, caller) => this.#permissions.resolve(operation, args, caller),
-      // The cast is safe: the arguments are those of the operation.
+      // The cast is safe, because `args` always has the argument type that `operation` declares.
       forwardingTarget: (operation, args) => forwardingTarget(operation, args as ReadArgs, this.#site),
     })
     const served = [...allOperations, ...(options.operations ?? [])]
@@ -219,7 +219,10 @@ export class Endpoints {
     return this.#reads.cached(operation, args)
   }
 
-  /** The effective primary, which a promotion or an invitation changes while the server runs. */
+  /**
+   * The current primary datacenter. It can change while the server runs: when a secondary is promoted, or when this
+   * datacenter joins a federation by invitation.
+   */
   get primaryDatacenter(): string {
     return this.#options.primaryDatacenter
   }
@@ -282,8 +285,8 @@ export class Endpoints {
    *
    * @param context.remote - the client's address, for logging
    * @param context.client - the client's identity for limits, if it differs from the address
-   * @param context.isServerOf - whether the client has authenticated as a server of a given datacenter, or of any;
-   *   unset if it has not
+   * @param context.isServerOf - whether the client has authenticated as a server of a given datacenter (undefined
+   *   matches any datacenter); unset if the client is not an authenticated server
    * @throws UnknownMethodError and codec errors, after which the stream must be closed; otherwise the operation's
    *   error, whose message is sent unchanged
    */
@@ -394,9 +397,9 @@ export class Endpoints {
         const state = guard ? guard(limited || context.state) : limited
         return await operation.run(state ? { ...context, state } : context, args)
       } catch (error) {
-        // The call wrote nothing, and local state now includes every write acknowledged before the call, so retry with
-        // the current permissions. The retry has no ACL preconditions, because otherwise a frequently changing policy
-        // could block the call forever.
+        // STATE_GROUNDS_CHANGED means that an ACL precondition failed. Nothing was written, and local state has since
+        // caught up with the store, so retry once with the current permissions. The retry has no ACL preconditions,
+        // because otherwise a frequently changing policy could block the call forever.
         if (isRetry || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
       } finally {
         recordLatency(operation.name, startedMs, this.#options)
@@ -525,6 +528,8 @@ export class Endpoints {
   }
 
   /**
+   * Builds the context for one call.
+   *
    * @param areLatest - whether the permissions were just resolved again, in which case writes need no ACL preconditions
    */
   #callContext(
@@ -554,18 +559,27 @@ export class Endpoints {
     }
   }
 
-  /** Returns the member credential, if a request of a local token is to be forwarded with it (members/delegation.ts). */
+  /**
+   * Returns this datacenter's member credential if it should replace the client's local token in a request that is
+   * forwarded to the primary (members/delegation.ts).
+   */
   #delegatingCredential({ name }: { readonly name: string }, args: object, datacenter: string): string | undefined {
     if (datacenter !== this.primaryDatacenter || !this.#tokens.isLocal(tokenOf(args))) return undefined
     return delegatingCredential(name, args, this.#facts)
   }
 
-  /** Returns what to send in place of a token: nothing for a local token, and an assertion to an invited member. */
+  /**
+   * Returns the token to forward to `datacenter`. A local token is replaced with an empty string. If `datacenter`
+   * joined by invitation, it gets a signed assertion instead of the token's secret.
+   */
   #forwardedToken(token: string, datacenter: string): string {
     return this.#members.presentable(this.#tokens.forwarded(token), datacenter)
   }
 
-  /** Returns the arguments to forward to another datacenter, with only such tokens as that datacenter may see. */
+  /**
+   * Returns the arguments to forward to another datacenter. Removes or replaces any token that the target datacenter
+   * must not see.
+   */
   #withForwardedToken<A>(args: A, datacenter: string): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
     const Token = this.#forwardedToken(tokenOf(args), datacenter)

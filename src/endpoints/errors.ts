@@ -29,16 +29,16 @@ export const endpointError = errorTable({
   CALLER_DATACENTER_UNKNOWN: {
     status: 409,
     message: ({ callers, servers }: { callers: string; servers: readonly string[] }) =>
-      `Cannot write an intention with source ${callers}: some servers in the federation cannot enforce it: ${someOf(servers)}`,
+      `Cannot write an intention with source ${callers}, because these servers in the federation cannot enforce it: ${someOf(servers)}`,
     hint: () =>
       'upgrade these servers, or omit the source datacenter. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   NAMESPACE_WILDCARD_UNSUPPORTED: {
     status: 409,
     message: ({ intention, servers }: { intention: string; servers: readonly string[] }) =>
-      `Cannot write the intention ${intention}: some servers in the federation cannot enforce a namespace wildcard: ${someOf(servers)}`,
+      `Cannot write the intention ${intention}, because these servers in the federation cannot enforce a namespace wildcard: ${someOf(servers)}`,
     hint: () =>
-      'upgrade these servers, or name each service. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
+      'upgrade these servers, or write one intention per service instead of using the wildcard. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   GATEWAY_API_INVALID: {
@@ -67,7 +67,7 @@ export const endpointError = errorTable({
   PRIMARY_NOT_OFFERED: {
     status: 400,
     message: ({ asked, offered }: { asked: string; offered: string }) =>
-      `Cannot follow primary of cluster "${asked}": ${offered === '' ? 'this datacenter already replicates from the current primary' : `the primary belongs to cluster "${offered}"`}`,
+      `Cannot follow the primary with cluster ID "${asked}": ${offered === '' ? 'this datacenter already replicates from the current primary' : `the primary belongs to cluster "${offered}"`}`,
     hint: () => 'see `hanse federation status`',
   },
   PRIMARY_CHANGED: {
@@ -80,14 +80,14 @@ export const endpointError = errorTable({
   PRIMARY_REFUSES: {
     status: 403,
     message: ({ primary, reason }: { primary: string; reason: string }) =>
-      `Cannot keep the local data: primary "${primary}" denied the token; pass one of the primary's tokens with -primary-token-file: ${reason}`,
+      `Cannot copy the local data, because primary "${primary}" denied the token; pass one of the primary's tokens with -primary-token-file: ${reason}`,
     hint: () =>
       'repeat the command with -primary-token-file FILE, where FILE contains a management token of the primary',
   },
   PRIMARY_HAS_OTHERS: {
     status: 409,
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>
-      `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_SHOWN_BEFORE_DELETE)}`,
+      `Cannot copy all local data to primary "${primary}", because it has different objects with the same names: ${someOf(names, MAX_NAMES_SHOWN_BEFORE_DELETE)}`,
     hint: () =>
       'update these objects in the primary as needed, then repeat the command without -keep; no local data is deleted until you repeat the command',
   },
@@ -130,7 +130,7 @@ export const endpointError = errorTable({
     status: 500,
     message: ({ node }: { node: string }) =>
       `Cannot transfer leadership to server "${node}": another server became the leader`,
-    hint: () => 'check the log of the server that was to become the leader, then try again',
+    hint: () => 'check the log of the target server, then try again',
   },
   CHANGED_MEANWHILE: {
     status: 409,
@@ -156,7 +156,7 @@ export const endpointError = errorTable({
   PRIMARY_CHANGING: {
     status: 503,
     message: ({ datacenter }: { datacenter: string }) =>
-      `Cannot write global data: datacenter "${datacenter}" is handing the role of the primary over`,
+      `Cannot write global data: datacenter "${datacenter}" is transferring the primary role to another datacenter`,
     hint: () => 'nothing was written; retry in a few seconds',
   },
   KEY_TOO_LONG: {

@@ -79,8 +79,9 @@ export class Forwarder {
    * could still return revoked tokens.
    *
    * @param wasGood - whether the token was valid a moment ago. If so, a stale read is enough, provided that the
-   *   responding server is still in contact with its store. The client then does not wait for an unresponsive store.
-   *   The call also uses the capacity reserved for internal calls, so that client load cannot delay a revocation.
+   *   responding server is still in contact with its store. The stale read keeps the client from waiting on an
+   *   unresponsive store. The call also uses the capacity reserved for internal calls, so that client load cannot delay
+   *   a revocation.
    */
   async fetchToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const call = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {

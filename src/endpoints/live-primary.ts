@@ -1,13 +1,14 @@
 /**
- * Keeps the primary's name current in objects that a server builds once. A promotion or an invitation changes the
- * primary while the server runs, and copying or spreading `primaryDatacenter` would freeze the old name.
+ * Keeps `primaryDatacenter` up to date in objects that a server builds once at startup. The primary datacenter changes
+ * at runtime when a secondary is promoted or when this datacenter joins by invitation, so a copied value would go
+ * stale.
  */
 
 interface HasPrimary {
   readonly primaryDatacenter: string
 }
 
-/** Returns a copy of `fields` whose `primaryDatacenter` is always that of `source`. */
+/** Returns a copy of `fields` with a `primaryDatacenter` getter that reads the current value from `source`. */
 export function withLivePrimary<T extends object>(source: HasPrimary, fields: T): T & HasPrimary {
   return {
     ...fields,

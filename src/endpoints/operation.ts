@@ -94,7 +94,10 @@ export interface ReadContext {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled. Without it, the datacenter publishes no federation state. */
   readonly isFederated: boolean
-  /** `Proxy.Config` values for bootstraps, which apply unless a registration or a config entry sets them. */
+  /**
+   * Default `Proxy.Config` values for Envoy bootstrap configs, which apply unless a registration or a config entry sets
+   * them.
+   */
   readonly bootstrapDefaults?: Readonly<Record<string, boolean>> | undefined
   /** Whether a connection between services is allowed when no intention matches. */
   readonly allowsWithoutIntention: boolean
@@ -170,9 +173,10 @@ export interface CallContext extends ReadContext {
   /** The client's address; empty for the server's internal calls. */
   readonly remoteAddress: string
   /**
-   * The datacenter in the caller's server certificate, in lower case, also after a follower has forwarded the call to
-   * the leader. Undefined for HTTP clients, client agents and internal calls. It names the last datacenter on the
-   * path, which is the origin only for an operation with `callers`, because no datacenter relays such an operation.
+   * The datacenter in the caller's server certificate, in lower case. The value is preserved when a follower forwards
+   * the call to the leader. Undefined for HTTP clients, client agents and internal calls. For a call that was relayed
+   * through another datacenter, this is the last hop, not the origin. Operations that define `callers` are never
+   * relayed, so for them it is always the origin.
    */
   readonly callerDatacenter?: string | undefined
   /** Resolves the token's permissions again, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
@@ -193,9 +197,12 @@ export interface CallContext extends ReadContext {
   callRemote<A, R>(wire: WireCall<A, R>, args: A, to: RemoteTarget): Promise<R>
 }
 
-/** Where and how to make one call to another datacenter. A `signal` replaces that of the client. */
+/**
+ * Where and how to make one call to another datacenter. If `signal` is set, it is used instead of the client's abort
+ * signal.
+ */
 export interface RemoteTarget extends Pick<ForwardRequest, 'datacenter' | 'timeoutMs' | 'repeatable' | 'signal'> {
-  /** Stricter limits than the default ones on what the reply may decode to. */
+  /** Limits for decoding the reply, if they should be stricter than the defaults. */
   readonly replyLimits?: MsgpackLimits
 }
 

@@ -14,7 +14,7 @@ export interface AuthorizationContext {
   readonly acl: AclPort
 }
 
-/** A server of another datacenter that must not receive secrets. */
+/** Marks the caller as a server in another datacenter that must not receive token secrets. */
 interface RestrictedCaller {
   /** The server's datacenter, if the server has presented its member credential. */
   readonly member?: string
@@ -34,9 +34,9 @@ export class AclPermissions {
    * ACLs do not apply.
    */
   readonly preconditions: Watch | undefined
-  /** The datacenter whose member credential the caller has presented, together with its server certificate. */
+  /** The calling datacenter, if it authenticated with both its member credential and its server certificate. */
   readonly member: string | undefined
-  /** Whether replies must not contain the secrets of tokens, whatever the token allows. */
+  /** Whether token secrets are redacted from replies, even if the caller has `acl:write`. */
   readonly withholdsSecrets: boolean
 
   constructor(

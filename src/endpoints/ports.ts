@@ -80,7 +80,7 @@ export interface KeyringPort {
 
 /** Broadcasts user events. */
 export interface EventPort {
-  /** @param payload - the encoded event, as received */
+  /** Broadcasts one user event. @param payload - the encoded event, as received */
   fire(name: string, payload: Buffer): Promise<void>
 }
 
@@ -170,14 +170,14 @@ export interface ConnectedProxy {
   readonly refusals: readonly ProxyNack[]
   /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
-  /** Returns the additional registrations that the proxy serves. */
+  /** Returns the other proxy registrations that this Envoy serves, if it is the sidecar of several services. */
   additional?(): readonly { readonly id: string; readonly certificateEnds: string }[]
 }
 
-/** The features of intentions that Consul and earlier Hanse versions lack. */
+/** The intention features that Consul and earlier Hanse versions lack. */
 export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards'
 
-/** The servers and datacenters that lack, or may lack, support for a feature of intentions. */
+/** The servers and datacenters that lack, or may lack, support for an intention feature. */
 export interface SourceDatacenterSupport {
   /** The servers that do not support the feature. */
   readonly unaware: readonly FederatedServer[]
@@ -216,7 +216,7 @@ export interface Ports {
   /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptPort | undefined
   /**
-   * Reports the servers that do not support a feature of intentions. If unset, all servers support every feature.
+   * Reports the servers that do not support an intention feature. If unset, all servers support every feature.
    */
   readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => SourceDatacenterSupport
   readonly keyring: KeyringPort

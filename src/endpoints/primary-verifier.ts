@@ -57,12 +57,15 @@ export class PrimaryVerifier {
     } catch (error) {
       if (!wasGood || !isTokenNotFound(error)) throw error
       if (!(await isTrusted())) return undefined
-      // The primary may have regained its data since the first lookup.
+      // Repeat the lookup, because the primary may have regained its data since the first lookup.
       return this.#lookup(lookup, isTrusted)
     }
   }
 
-  /** @param isTrusted - checks whether the responding primary is the primary that this datacenter replicates from */
+  /**
+   * Runs the lookup, and returns the response only if it comes from the trusted primary.
+   * @param isTrusted - checks whether the responding primary is the primary that this datacenter replicates from
+   */
   async #lookup<T extends ResponseWithSourceIdentity>(
     lookup: () => Promise<T>,
     isTrusted: () => Promise<boolean>,

@@ -1,6 +1,6 @@
 /**
- * Agent recovery tokens, which only this agent knows, for outages in which no other token can be resolved. They grant
- * access to this agent and its member list, and are invalid anywhere else.
+ * Agent recovery tokens, for use during outages in which no other token can be resolved. Only this agent knows them.
+ * They grant access to this agent and its member list, and are invalid anywhere else.
  *
  * A recovery token from a configuration file also authorizes choosing the primary that the datacenter replicates from
  * (api/routes/federation.ts).

@@ -83,8 +83,8 @@ export function authorizeServerOnlyCall<A extends RoutedArgs>(
 }
 
 /**
- * Rejects a server-only call that another datacenter wants relayed to a third one, which would see this datacenter's
- * certificate and take this datacenter for the caller.
+ * Refuses to relay a server-only call from one remote datacenter to another. The target would see this datacenter's
+ * certificate, and would wrongly attribute the call to this datacenter.
  *
  * @throws HanseError SERVERS_ONLY
  */
@@ -124,7 +124,8 @@ export function createLeaderForwarder(
     try {
       if (!isOtherDatacenter(callerDatacenter, datacenter)) return await call(name)
       return await call(methodOnBehalfOf(name, callerDatacenter)).catch((error: unknown) => {
-        // A leader of an earlier release knows only the plain name, and has no use for the caller's datacenter.
+        // Retry without the `@<datacenter>` suffix. A leader that runs an earlier release neither recognizes nor needs
+        // it.
         if (netError.is(error, 'RPC_REMOTE') && messageOf(error).startsWith("rpc: can't find ")) return call(name)
         throw error
       })

@@ -295,9 +295,9 @@ export class TokenResolver {
     if (local !== undefined && before?.watch.fired !== false) {
       return this.#cache(secret, local.token, local.policies, lifetime)
     }
-    // With token replication, a token that is missing locally although its watch has fired must have been replicated
-    // after the primary's response and then deleted. Do not extend the cached permissions of such a token, even if the
-    // replicated token was never used here.
+    // With token replication, a fired watch for a token that is now missing means that the token was replicated here
+    // after the cached lookup, and has since been deleted. Do not extend its cached permissions, even if no request
+    // used the token while it was stored here.
     if (before === undefined || (local === undefined && before.watch.fired && hasTokenReplication(acl)))
       return undefined
     this.#resolved.set(secret, { ...before, ...lifetime })

@@ -1,5 +1,5 @@
 /**
- * While the write fence is up, the primary refuses writes of global data, and nothing else.
+ * While the write fence is set, the primary rejects writes of global data but serves all other requests.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

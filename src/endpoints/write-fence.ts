@@ -1,22 +1,26 @@
 /**
- * Stops writes of global data in a primary that is handing over its role, or has lost it.
+ * Blocks writes of federation-wide (global) data in a datacenter that is handing over the primary role or has already
+ * lost it. The new primary would never receive such a write.
  *
- * The fence is a record that every such write reads in its own transaction. So a write cannot commit after the fence
- * was raised, even on a server that has not seen the fence yet. The new primary would never receive that write.
+ * The fence is a store record that every global write reads inside its transaction. Once the record exists, no such
+ * write can commit, even through a server that has not seen the record yet.
  */
 import type { ReadTx } from '#state'
 import type { CallState } from './acl-preconditions.ts'
 import { endpointError } from './errors.ts'
 
-/** The name of the trust secret that exists while the fence is up. Its value identifies who has raised the fence. */
+/**
+ * The key of the write fence in the trust secrets table. Global writes are blocked while this record exists. Its value
+ * identifies who set the fence.
+ */
 export const WRITE_FENCE = 'write-fence'
 
-/** @throws HanseError PRIMARY_CHANGING */
+/** Rejects a write of global data while the write fence is set. @throws HanseError PRIMARY_CHANGING */
 export function requireNoWriteFence(tx: Pick<ReadTx, 'trustSecrets'>, datacenter: string): void {
   if (tx.trustSecrets.get(WRITE_FENCE) !== undefined) throw endpointError('PRIMARY_CHANGING', { datacenter })
 }
 
-/** Wraps the state for an operation that writes global data. */
+/** Wraps the state so that writes fail while the write fence is set. Used for operations that write global data. */
 export function withWriteFence(state: CallState, datacenter: string): CallState {
   return {
     read: (query) => state.read(query),

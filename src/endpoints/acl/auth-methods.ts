@@ -108,7 +108,7 @@ export const authMethodDelete = writeOperation({
   async run(context, { AuthMethodName }) {
     requireLocalTokens(context)
     const { state } = context
-    // Another server may have just created the auth method.
+    // Catch up with the store first, because another server may have just created the auth method.
     await state.consistent()
     const method = state.read((tx) => tx.aclAuthMethods.get(AuthMethodName)).value
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })

@@ -121,7 +121,10 @@ export function requireLocalTokens(context: CallContext): void {
   throw endpointError('INVALID_REQUEST', { text: 'Token replication is required for auth methods to function' })
 }
 
-/** Returns whether local tokens and logins are supported: in the primary, or in a secondary that replicates tokens or will. */
+/**
+ * Returns whether local tokens and logins are supported: in the primary, or in a secondary that has token replication
+ * or `acl.tokens.local_management` configured.
+ */
 export function supportsLocalTokens({ datacenter, primaryDatacenter, acl }: CallContext): boolean {
   return datacenter === primaryDatacenter || hasTokenReplication(acl) || acl.hasLocalManagement === true
 }
@@ -150,7 +153,8 @@ export async function resolveTokenLinks(
     if (value === undefined) throw aclError('ACL_NOT_FOUND', { subject: '' })
     return { value, ...meta }
   }
-  // The token comes from the primary, and its policies may not have been replicated yet.
+  // Without token replication, the token is read from the primary. Fetch its policies and roles in the same request,
+  // because they may not have been replicated yet.
   const remote = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
   return { value: { policies: remote.ExpandedPolicies ?? [], roles: remote.ExpandedRoles ?? [] }, ...meta }
 }

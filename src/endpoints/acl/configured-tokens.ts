@@ -10,12 +10,18 @@ import type { WriteTx } from '#state'
 export const LOCAL_MANAGEMENT_DESCRIPTION = 'Local Management Token'
 const BARRED_PREFIX = 'barred-token/'
 
-/** Keeps a revoked token from being created again by a server whose configuration still contains its secret. */
+/**
+ * Adds a revoked token to a denylist, so that a server whose configuration still contains the token's secret does not
+ * recreate it.
+ */
 export function barConfiguredToken(tx: WriteTx, { AccessorID, SecretID, Verifier }: ACLToken): void {
   tx.putTrustSecret(BARRED_PREFIX + (Verifier?.LookupHash ?? tokenLookupHash(SecretID)), AccessorID)
 }
 
-/** Creates a configured management token, unless its secret is empty, in use or barred. */
+/**
+ * Creates a configured management token, unless its secret is empty, already in use, or on the denylist of revoked
+ * tokens (`barred`).
+ */
 export function seedManagementToken(
   tx: WriteTx,
   token: { secret: string; description: string; createTime: string; local: boolean },

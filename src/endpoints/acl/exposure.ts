@@ -1,9 +1,12 @@
 /**
- * Keeps the tokens and auth methods from before `hanse federation rotate -compromised` from granting privileges.
+ * Enforces the compromise cutoff that `hanse federation rotate -compromised` records. Tokens and auth methods that
+ * predate the cutoff are called exposed, because an attacker may have read or created them. They must not grant
+ * privileged access (see arePrivileged()).
  *
- * The thief may have planted more tokens than one transaction can delete, or tokens whose policies become privileged
- * only later. So the cutoff takes effect with the transaction that records it, and lasts until an operator keeps what
- * is left. federation/trust/tokens/exposure.ts deletes the tokens.
+ * federation/trust/tokens/exposure.ts deletes the privileged exposed tokens, but deletion alone is not enough. The
+ * attacker may have planted more tokens than one transaction can delete, or tokens whose policies become privileged
+ * only later. The cutoff therefore takes effect as soon as it is committed. It stays in effect until an operator
+ * accepts the remaining objects with `hanse federation exposed -keep`.
  */
 import { ANONYMOUS_ACCESSOR, builtinPolicies, builtinPolicyById, parseRules, templatedPolicies } from '#acl'
 import { foldCase } from '#base'
@@ -11,17 +14,23 @@ import type { ACLAuthMethod, ACLPolicy, ACLRole, ACLToken, TokenExposure } from 
 import { type ReadTx, stateError, type WriteTx } from '#state'
 import type { CallState } from '../acl-preconditions.ts'
 
-/** The trust secret whose index separates this datacenter's exposed objects from the later ones. */
+/**
+ * The key of the cutoff record in the trust secrets table. ACL objects with a lower index than that record predate the
+ * compromise response and are treated as exposed.
+ */
 const CUTOFF = 'token-exposure/cutoff'
 const IN_CLUSTER_API = 'https://kubernetes.default.svc'
 
 export interface ExposureCutoff {
   readonly id: string
   readonly index: number
-  /** The primary's time of the exposure. */
+  /** When the compromise was recorded, by the primary datacenter's clock. */
   readonly at: string
   readonly wasPrimary: boolean
-  /** Whether a snapshot has been restored since. A restore gives every record new indexes, in no useful order. */
+  /**
+   * Whether a snapshot has been restored since the cutoff. A restore assigns new indexes to all records, so indexes no
+   * longer show which records predate the cutoff.
+   */
   readonly isRestored: boolean
 }
 
@@ -32,7 +41,10 @@ interface Links {
   role(id: string): ACLRole | undefined
 }
 
-/** Whether rules let their holder fetch new secrets. Listing the gossip keys takes only `keyring:read`. */
+/**
+ * Whether ACL rules are privileged, meaning that they would let an attacker obtain the rotated secrets. This includes
+ * `keyring:read`, which is enough to list the gossip keys.
+ */
 function arePrivileged(rules: string): boolean {
   try {
     const { scalars } = parseRules(rules)
@@ -46,7 +58,10 @@ function arePrivileged(rules: string): boolean {
 const privilegedPolicies = new WeakMap<ACLPolicy, boolean>()
 let privilegedTemplates: readonly string[] | undefined
 
-/** Whether a policy's rules are privileged. The result is cached, because it takes parsing the rules. */
+/**
+ * Whether a policy grants `acl:write`, `operator:write` or any keyring access. The result is cached to avoid parsing
+ * the rules again.
+ */
 export function isPrivilegedPolicy(policy: ACLPolicy): boolean {
   const isPrivileged = privilegedPolicies.get(policy) ?? arePrivileged(policy.Rules)
   privilegedPolicies.set(policy, isPrivileged)
@@ -69,7 +84,10 @@ function hasPrivileges(holder: Holder, links: Links): boolean {
   )
 }
 
-/** Whether a token is privileged in any datacenter, regardless of deny rules. Reads only the token's own links. */
+/**
+ * Whether any of a token's policies is privileged (see isPrivilegedPolicy()), ignoring datacenter restrictions and deny
+ * rules. Reads only the policies and roles that are linked to the token.
+ */
 export function isPrivilegedToken(tx: ReadTx, token: Holder): boolean {
   return hasPrivileges(token, {
     policy: (id) => tx.aclPolicies.get(id) ?? builtinPolicyById(id),
@@ -77,7 +95,10 @@ export function isPrivilegedToken(tx: ReadTx, token: Holder): boolean {
   })
 }
 
-/** Returns isPrivilegedToken() for many tokens. In a write, their links do not become conditions of the commit. */
+/**
+ * Returns a predicate like isPrivilegedToken(), for checking many tokens. It lists all policies and roles once instead
+ * of reading each by ID, so in a write transaction they do not become commit preconditions.
+ */
 export function privilegeTest(tx: ReadTx): (holder: Holder) => boolean {
   const byId = <T extends { readonly ID: string }>(records: readonly T[]) => {
     const all = new Map(records.map((record) => [foldCase(record.ID), record]))
@@ -87,47 +108,58 @@ export function privilegeTest(tx: ReadTx): (holder: Holder) => boolean {
   return (holder) => hasPrivileges(holder, links)
 }
 
-/** Returns a value that only a restore changes, because the anonymous token is never deleted. */
+/**
+ * Returns the anonymous token's CreateIndex, to detect snapshot restores. That token is never deleted, so only a
+ * restore changes the index.
+ */
 const restoreMarker = (tx: ReadTx): string => String(tx.aclTokens.get(ANONYMOUS_ACCESSOR)?.CreateIndex)
 
-/** Records that everything which exists before this transaction is exposed. */
+/**
+ * Records the compromise cutoff: all ACL objects that predate this transaction are treated as exposed to the attacker.
+ */
 export function markExposure(tx: WriteTx, { ID, At }: TokenExposure, { inPrimary }: { inPrimary: boolean }): void {
   if (exposureCutoff(tx)?.id === ID) return
   tx.putTrustSecret(CUTOFF, [ID, At, inPrimary ? 'primary' : 'secondary', restoreMarker(tx)].join(' '))
 }
 
-/** Deletes this datacenter's cutoff, after which nothing counts as exposed. */
+/** Deletes this datacenter's compromise cutoff, so that no ACL object is treated as exposed any more. */
 export function clearExposure(tx: WriteTx): void {
   tx.deleteTrustSecret(CUTOFF)
 }
 
-/** Returns this datacenter's cutoff; undefined if no compromise is recorded. */
+/** Returns this datacenter's compromise cutoff, or undefined if no compromise is recorded. */
 export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
-  // The read by key makes the cutoff a condition of a commit. Without a cutoff, the caller watches only that key.
+  // Read by key before the prefix scan. This makes the cutoff a commit precondition in a write transaction. It also
+  // skips the scan if there is no cutoff, so the caller then watches only one key.
   const [stored] = tx.trustSecrets.get(CUTOFF) === undefined ? [] : tx.trustSecrets.withPrefix(CUTOFF)
   if (stored === undefined) return undefined
   const [id = '', at = '', role, marker] = stored.SecretValue.split(' ')
   return { id, at, index: stored.ModifyIndex, wasPrimary: role === 'primary', isRestored: marker !== restoreMarker(tx) }
 }
 
-/** Whether a token existed before the cutoff, so that the thief may have read or created it. */
+/** Whether a token existed before the compromise cutoff, in which case the attacker may have read or created it. */
 export function isExposedToken(token: ACLToken, { index, at, wasPrimary, isRestored }: ExposureCutoff): boolean {
-  // The index of a replica says only when the replica arrived.
+  // Compare timestamps for a restored or replicated token, because its index shows when it was stored in this
+  // datacenter, not when it was created.
   if (isRestored || !(token.Local || wasPrimary)) return Date.parse(token.CreateTime) < Date.parse(at)
-  // A snapshot that the thief has restored can give a token any CreateIndex.
+  // Check ModifyIndex as well, because an attacker can forge a token's CreateIndex by restoring a snapshot.
   return Math.min(token.CreateIndex, token.ModifyIndex) < index
 }
 
-/** An auth method counts as replaced once it and all of its binding rules have been updated since the cutoff or a restore. */
+/**
+ * Whether an auth method or any of its binding rules predates the compromise cutoff. The auth method is trusted again
+ * once it and all of its binding rules have been updated. After a snapshot restore, only later updates count.
+ */
 export function isExposedMethod(tx: ReadTx, method: ACLAuthMethod, { index }: ExposureCutoff): boolean {
   return [method, ...tx.aclBindingRules.ofAuthMethod(method.Name)].some(({ ModifyIndex }) => ModifyIndex <= index)
 }
 
-/** Whether a stored token is invalid because it is both exposed and privileged. */
+/** Whether a stored token is invalid because it is privileged and predates the compromise cutoff. */
 export function isRevokedByExposure(tx: ReadTx, token: ACLToken): boolean {
   const cutoff = exposureCutoff(tx)
   if (cutoff === undefined || !isExposedToken(token, cutoff)) return false
-  // The anonymous token cannot be replaced, and has no secret to steal. So an operator's update ends its exposure.
+  // Trust the anonymous token again once an operator has updated it after the cutoff, because it cannot be replaced and
+  // has no secret to steal.
   if (token.AccessorID === ANONYMOUS_ACCESSOR && token.ModifyIndex > cutoff.index) return false
   return isPrivilegedToken(tx, token)
 }
@@ -141,10 +173,12 @@ function subjectOf(jwt: unknown): unknown {
 }
 
 /**
- * Whether a login must be refused because an exposed auth method would issue a privileged token.
+ * Whether a login must be denied because an auth method that predates the compromise cutoff would issue a privileged
+ * token.
  *
  * The Kubernetes controller needs such a login to replace its revoked token, so the ServiceAccounts of the servers' own
- * cluster are exempt. The auth method's own ServiceAccount is not, because the thief could read its JWT.
+ * cluster are exempt. The ServiceAccount that the auth method uses for TokenReviews is not exempt, because the attacker
+ * could have read its JWT.
  */
 export function isExposedLogin(tx: ReadTx, method: ACLAuthMethod, bearerToken: string, token: Holder): boolean {
   const cutoff = exposureCutoff(tx)
@@ -155,8 +189,9 @@ export function isExposedLogin(tx: ReadTx, method: ACLAuthMethod, bearerToken: s
 }
 
 /**
- * Returns a wrapper whose writes fail if a cutoff is recorded from now on. Call it before authorizing an ACL write:
- * otherwise a request of the thief that is in flight would create an object that does not count as exposed.
+ * Returns a state wrapper that fails writes if a new compromise cutoff is recorded after this call. Call it before
+ * authorizing an ACL write. Without it, an attacker's in-flight request could commit just after the cutoff, and the
+ * object that it creates would be trusted.
  */
 export function exposureGuard(state: Pick<CallState, 'read'>): (state: CallState) => CallState {
   const read = (tx: ReadTx) => tx.trustSecrets.get(CUTOFF)

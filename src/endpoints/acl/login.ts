@@ -64,10 +64,10 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
 }
 
 /**
- * Returns the binding rules that apply to a pod with qualified service names.
+ * Returns the binding rules that apply to a pod whose service names are namespace-qualified.
  *
- * @throws HanseError LOGIN_REFUSED if the token could not be bound, so that the pod retries and does not keep a token
- *   without permissions
+ * @throws HanseError LOGIN_REFUSED if the token cannot be bound to the pod. Failing the login makes the pod retry
+ *   instead of running with a token that has no permissions.
  */
 function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod }: LoginIdentity) {
   if (pod === undefined) throw aclError('LOGIN_REFUSED', { method, reason: 'it was not issued to a pod' })
@@ -119,7 +119,7 @@ export const login = writeOperation({
       const dependencies = { stored, random, wallMs: clock.wallMs() }
       const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
       if (isExposedLogin(tx, method, Auth.BearerToken, fresh)) {
-        const reason = `the auth method or one of its binding rules is from before a compromise, so it issues no privileged token: review them, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
+        const reason = `the auth method or one of its binding rules predates a compromise, so the auth method cannot issue privileged tokens. Review the auth method and its binding rules, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
         throw aclError('LOGIN_REFUSED', { method: method.Name, reason })
       }
       const token = isRenewal ? renewedToken(fresh, identity, dependencies) : fresh

@@ -50,7 +50,7 @@ test("pods log in without the primary, and a change to one pod leaves the other'
     assert.ok((await endpoints.permissionsOf(token)).allows.serviceWrite('shop_cart'))
     context.after(endpoints.onPermissionsChange(token, () => changed.push(pod.name)))
   }
-  // A name that is not a valid identity must not reach the rules.
+  // A name that is not a valid identity must not be inserted into ACL rules.
   await register(one, 'shop_x" { policy = "write" }\nservice_prefix "')
   await register(one, 'shop_web')
   assert.deepEqual(changed, ['one'])
@@ -63,7 +63,8 @@ test("pods log in without the primary, and a change to one pod leaves the other'
     ],
   )
 
-  // A renewal returns a stored secret, so a pod must not get another pod's by naming it.
+  // A renewal login returns an existing token's secret, so a pod must not get another pod's token by claiming that
+  // pod's name.
   const renewal = { 'hanse-renewal': 'true', pod: 'shop/one', uid: one.uid }
   const renewed = await login(one, renewal)
   assert.equal(await login(one, renewal), renewed)

@@ -2,8 +2,9 @@
  * Derives the permissions of a pod-bound token from the catalog: the token can act as the services that the Kubernetes
  * controller has registered for its pod.
  *
- * The catalog does not record who wrote a registration. Instead, a registration that grants permissions can only be
- * written with `node:write` on its node (registration-acl.ts), and counts only on the pod's own node.
+ * The catalog does not record who wrote a registration, so two rules guard against forged registrations. Writing a
+ * registration that grants permissions requires `node:write` on its node (registration-acl.ts). A registration is also
+ * ignored unless it is on the node where the pod runs.
  */
 import { isPodRule, podPolicies } from '#acl'
 import { foldCase } from '#base'
@@ -11,7 +12,7 @@ import type { ACLPolicy, ACLToken, NodeService } from '#codec'
 import { POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META, splitQualifiedName } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
 
-/** Whether a registration on this node grants permissions to the pod that its meta names. */
+/** Whether a registration on this node grants permissions to the pod whose UID is in the service meta. */
 export function grantsPodPermissions(node: string, meta: NodeService['Meta'] | undefined): boolean {
   return foldCase(node).endsWith(POD_NODE_SUFFIX) && meta?.['managed-by'] === POD_MANAGED_BY && !!meta[POD_UID_META]
 }
@@ -24,7 +25,10 @@ export function hasPodBindings(tx: ReadTx): boolean {
 const serviceOf = ({ Kind, Service, Proxy: proxy }: NodeService): string =>
   foldCase(Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service)
 
-/** Returns the registrations that a token's permissions derive from. The read watches only the token's pod. */
+/**
+ * Returns the registrations that a token's permissions derive from. The read watches only the registrations of the
+ * token's pod.
+ */
 export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: ACLToken): readonly ServiceInstance[] {
   if (pod === null || !Local) return []
   return tx.services.ofPod(pod.UID).filter(({ node, service }) => {
@@ -32,13 +36,14 @@ export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: AC
     const { namespace, name: unqualified } = splitQualifiedName(name)
     return (
       grantsPodPermissions(node.Node, service.Meta) &&
-      // ServiceAccount tokens name the pod's node since Kubernetes 1.30.
+      // `pod.Node` is empty before Kubernetes 1.30, because older ServiceAccount tokens do not include the node.
       (pod.Node === '' || foldCase(node.Node) === foldCase(`${pod.Node}${POD_NODE_SUFFIX}`)) &&
       service.Meta?.['k8s-namespace'] === pod.Namespace &&
       (service.Kind === '' ||
         service.Kind === 'connect-proxy' ||
         (service.Kind === 'api-gateway' && unqualified !== name)) &&
-      // A pod of any namespace has an unqualified name during a migration, but never a name of a third namespace.
+      // A qualified service name must be in the pod's namespace. An unqualified name is accepted for any pod, because
+      // pods still use such names during the migration to namespaces.
       (namespace === pod.Namespace || unqualified === name)
     )
   })

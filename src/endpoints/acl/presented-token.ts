@@ -7,7 +7,10 @@ import type { ACLToken } from '#codec'
 import type { ReadTx } from '#state'
 import { isRevokedByExposure } from './exposure.ts'
 
-/** Returns the token with this secret, or whose holder has made this assertion for any datacenter. */
+/**
+ * Returns the stored token for a request's credential, which is either the token's secret or an assertion signed with
+ * the token. Does not check which datacenter an assertion is for: see rejectForeignAssertion().
+ */
 export function findPresentedToken(tx: ReadTx, presented: string, wallMs: number): ACLToken | undefined {
   const token = findStoredToken(tx, presented, wallMs)
   return token === undefined || isRevokedByExposure(tx, token) ? undefined : token
@@ -24,6 +27,6 @@ function findStoredToken(tx: ReadTx, presented: string, wallMs: number): ACLToke
 export function rejectForeignAssertion(presented: string, datacenter: string): void {
   const meant = parseAssertion(presented)?.datacenter
   if (meant === undefined || meant === foldCase(datacenter)) return
-  const reason = `this token was forwarded to "${meant}", which joined by invitation and cannot use it in "${datacenter}": address the request to "${datacenter}"`
+  const reason = `this token was forwarded to "${meant}", a datacenter that joined by invitation, and cannot be forwarded from there to "${datacenter}". Set the request's target datacenter to "${datacenter}" instead`
   throw aclError('PERMISSION_REFUSED', { reason })
 }

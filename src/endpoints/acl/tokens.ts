@@ -2,8 +2,9 @@
  * ACL.Token*: operations on ACL tokens. Global tokens are written in the primary datacenter, local tokens in their own
  * datacenter.
  *
- * A token's secret is redacted unless the client presents that secret or has `acl:write`. An invited member gets no
- * secret that it has not presented, and replicates hashed tokens (acl/token-keys.ts).
+ * A token's secret is redacted unless the client presents that secret or has `acl:write`. A datacenter that joined the
+ * federation by invitation only ever gets back a secret that it presented itself. Such a datacenter replicates tokens
+ * in hashed form (acl/token-keys.ts).
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
@@ -53,7 +54,10 @@ import { findPresentedToken } from './presented-token.ts'
 
 const BY_SECRET = 'secret'
 
-/** Returns a token as clients see it. A hashed replica has no secret to show, and its verifier is not for clients. */
+/**
+ * Returns a token as clients see it. A token that was replicated in hashed form has no secret, so its SecretID is shown
+ * as `<hidden>`. Its verifier is internal and is removed.
+ */
 function shown(tx: ReadTx, token: ACLToken, SecretID = token.SecretID || HIDDEN_SECRET): ACLToken {
   return { ...withCurrentLinks(tx, token), SecretID, Verifier: null }
 }
@@ -148,7 +152,7 @@ export const tokenList = readOperation({
   },
   filter(reply, permissions) {
     if (!permissions.withholdsSecrets) return withoutSecrets(reply, permissions)
-    // The usual order is that of the secrets, which would reveal something about them.
+    // Sort by accessor ID instead of by secret, because the order would leak information about the redacted secrets.
     const Tokens = globalTokens(reply.Tokens).sort((a, b) => (a.AccessorID < b.AccessorID ? -1 : 1))
     return withoutSecrets({ ...reply, Tokens }, permissions)
   },
@@ -179,7 +183,8 @@ export const tokenBatchRead = readOperation({
   inPrimary: (_, facts) => readsInPrimary(facts),
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, args, context) {
-    // Hashing a token for an invited member derives a key, so repeated IDs would let that member stall the server.
+    // Deduplicate the IDs. Each token returned to an invited datacenter costs a key derivation, so that datacenter
+    // could stall this server by repeating an ID.
     const found = [...new Set(args.AccessorIDs?.map(foldCase))].flatMap((accessor) => tx.aclTokens.get(accessor) ?? [])
     const living = found.filter((token) => !isExpired(token, context.wallMs()))
     return ACLTokenBatchResponse.of({ Tokens: living.map((token) => withCurrentLinks(tx, token)) })
@@ -193,7 +198,7 @@ export const tokenBatchRead = readOperation({
   },
 })
 
-/** A datacenter's local tokens are none of another datacenter's business. */
+/** Removes local tokens from a list, because other datacenters must not see them. */
 function globalTokens<T extends { readonly Local: boolean }>(tokens: readonly T[] | null): T[] {
   return (tokens ?? []).filter(({ Local }) => !Local)
 }
@@ -247,7 +252,7 @@ async function write(
   make: (tx: WriteTx, dependencies: Parameters<typeof prepareNewToken>[1]) => ACLToken,
 ): Promise<ACLToken> {
   const { state, random, clock } = context
-  // This reads the state, which a write callback may not do.
+  // Call this before the transaction, because it reads the state, which is not allowed inside a write callback.
   const localTokens = supportsLocalTokens(context)
   const { value } = await state.write((tx) => {
     const stored = aclLookupsForTokenWrite(tx, context)

@@ -4,16 +4,19 @@
  *
  * A line holds only identifiers (audited-operations.ts) and an error's code, never a request body or an error's text,
  * which can contain secrets. Successful writes are always logged. Reads and failures are rate-limited, so that a
- * client cannot push the other lines out of the retained files.
+ * client cannot flood the log until rotation deletes the other entries.
  */
 import { type Clock, HanseError, type Metrics, type Timer } from '#base'
 import type { AuditTarget } from './audited-operations.ts'
 
 const WINDOW_MS = 60_000
-/** Maximum lines per window for one token's successful reads with one operation, and for all of its failures. */
+/**
+ * Maximum audit log lines per rate-limit window. The read limit applies per token and operation. The failure limit
+ * applies per token and outcome (denied or error), across all operations.
+ */
 export const MAX_READS_PER_WINDOW = 600
 export const MAX_FAILURES_PER_WINDOW = 120
-/** Maximum rate limits per window. Further tokens share one. */
+/** Maximum number of rate-limit counters per window. Beyond this, all additional tokens share one counter. */
 const MAX_COUNTERS = 4096
 
 /** The client of a request. */
@@ -22,7 +25,7 @@ export interface AuditActor {
   readonly accessor?: string | undefined
   /** The datacenter whose member credential authorized the request. */
   readonly member?: string | undefined
-  /** Set if the request bypassed ACLs: it is the server's own, or has a recovery token. */
+  /** Set if the request bypassed ACLs: the server itself made the request, or the client used a recovery token. */
   readonly internal?: true | undefined
 }
 
@@ -35,7 +38,9 @@ export interface AuditedRequest {
   readonly via?: string | undefined
   /** The datacenter that the request is forwarded to. */
   readonly forwardedTo?: string | undefined
-  /** Resolves the token. It is called first, because the request may delete its own token. */
+  /**
+   * Identifies the client from its token. Called before the request runs, because the request may delete its own token.
+   */
   readonly actor: () => AuditActor | Promise<AuditActor>
 }
 
@@ -68,7 +73,7 @@ export class AuditLog {
   /**
    * Runs a request and logs its outcome.
    *
-   * @param targetOf - names the request's object; the reply is undefined after a failure
+   * @param targetOf - identifies the object that the request acted on; receives undefined if the request failed
    */
   async record<R>(
     request: AuditedRequest,
@@ -77,7 +82,8 @@ export class AuditLog {
   ): Promise<R> {
     const actor = actorOf(request)
     const log = (target: AuditTarget, error?: unknown) => {
-      // Only the primary can resolve some tokens, and the response must not wait for that.
+      // If the token has to be resolved by the primary datacenter, log in the background so that the response is not
+      // delayed.
       if (actor instanceof Promise) void actor.then((known) => this.#log(request, known, target, error))
       else this.#log(request, actor, target, error)
     }
@@ -92,7 +98,7 @@ export class AuditLog {
     return reply
   }
 
-  /** Writes the last lines. The file may be closed afterwards. */
+  /** Logs the pending counts of suppressed lines and stops logging. The file may be closed afterwards. */
   close(): void {
     this.#flush()
     this.#isClosed = true
@@ -150,7 +156,10 @@ export class AuditLog {
   }
 }
 
-/** A token that cannot be resolved has no accessor. The request itself reports that error. */
+/**
+ * Identifies the request's client, or returns an empty actor if the token cannot be resolved. That error is ignored
+ * here, because the request itself reports it.
+ */
 function actorOf({ actor }: AuditedRequest): AuditActor | Promise<AuditActor> {
   try {
     const known = actor()

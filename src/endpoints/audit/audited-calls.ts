@@ -1,5 +1,6 @@
 /**
- * Connects the dispatcher to the audit log: decides which calls are recorded, and names their client and object.
+ * Connects the dispatcher to the audit log: decides which calls are recorded, and identifies each call's client and
+ * target object.
  */
 import { decode } from '#codec'
 import type { State } from '#state'
@@ -21,14 +22,17 @@ export interface AuditedCallsDependencies {
 
 type Permissions = AclPermissions | Promise<AclPermissions>
 
-/** Names the holder of some permissions. */
+/**
+ * Returns the identity to log for a caller: its datacenter if it used a member credential, otherwise its token's
+ * accessor ID.
+ */
 export function auditActorOf(permissions: Permissions): AuditActor | Promise<AuditActor> {
   if (permissions instanceof Promise) return permissions.then(auditActorOf)
   if (permissions.member !== undefined) return { member: permissions.member }
   return { accessor: permissions.accessor || undefined }
 }
 
-/** Records the calls of one server. */
+/** Records the RPC calls that one server handles in the audit log. */
 export class AuditedCalls {
   readonly #dependencies: AuditedCallsDependencies
 
@@ -42,8 +46,8 @@ export class AuditedCalls {
   }
 
   /**
-   * Runs a call, and records it if its operation is audited. A read without a client is the server's own work, such as
-   * a watch for a proxy, and is not recorded.
+   * Runs a call, and records it if its operation is audited. A read without a remote address is not recorded, because
+   * it is internal to the server (a watch for a proxy, for example).
    *
    * @param run - returns the reply, which is encoded if the caller came over RPC
    */
@@ -67,14 +71,17 @@ export class AuditedCalls {
     }
     return audit.record(request, run, (reply) => {
       const isEncoded = Buffer.isBuffer(reply)
-      // A list can be large, and names no single object.
+      // Do not decode the reply of a read: it may be a large list, which identifies no single object to log.
       if (reply === undefined || (isEncoded && !isWrite)) return named
       return { ...named, ...replyTarget(operation.name, isEncoded ? decodedOrNull(operation, reply) : reply, isWrite) }
     })
   }
 }
 
-/** A reply from another datacenter can be malformed, which must not keep the call out of the log. */
+/**
+ * Decodes a reply, or returns null on failure, so that a call is logged even if another datacenter's reply is
+ * malformed.
+ */
 function decodedOrNull(operation: AnyOperation, reply: Buffer): unknown {
   try {
     return decode(operation.reply, reply)

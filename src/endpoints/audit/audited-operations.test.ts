@@ -1,5 +1,5 @@
 /**
- * Every operation that the audit log covers is classified on purpose.
+ * Every operation that the audit log covers is explicitly classified.
  */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'

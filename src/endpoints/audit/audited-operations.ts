@@ -1,15 +1,17 @@
 /**
- * Which operations the audit log records, and which of their fields it may show.
+ * Defines which operations the audit log records, and which of their fields it may show.
  */
 import type { AnyOperation } from '../operation.ts'
 
-/** The identifiers of a request's object, such as a policy's name. */
+/** The identifiers of the object that a request acts on, such as a policy's name. */
 export type AuditTarget = Readonly<Record<string, string | boolean | readonly string[]>>
 
 const AUDITED =
   /^(ACL|ConfigEntry|Intention|ConnectCA|AutoEncrypt|Federation)\.|^(Internal\.KeyringOperation|Hanse\.(FollowPrimary|ACLPreview))$/
 
-/** Operations that serve every proxy or request, and return only public or derived data. */
+/**
+ * Operations that are not audited, because they run for every proxy or request and return only public or derived data.
+ */
 const ROUTINE: ReadonlySet<string> = new Set([
   'ACL.Authorize',
   'ACL.ReplicationStatus',
@@ -19,7 +21,7 @@ const ROUTINE: ReadonlySet<string> = new Set([
 ])
 
 /**
- * How the log treats each operation of federation trust. `routine` operations are not recorded: servers, the controller
+ * The audit category of each `Federation.*` operation. `routine` operations are not recorded: servers, the controller
  * and progress displays repeat them all the time, and they return no secret.
  */
 export const FEDERATION_OPERATIONS: Readonly<Record<string, 'write' | 'read' | 'routine'>> = {
@@ -50,7 +52,10 @@ export const FEDERATION_OPERATIONS: Readonly<Record<string, 'write' | 'read' | '
   'Federation.TrustRecord': 'routine',
 }
 
-/** The fields of a request that are known not to be secret, by their path. Everything else is left out. */
+/**
+ * Allowlist of non-secret request fields: maps each audit log key to the paths where its value may be found. No other
+ * field is logged.
+ */
 const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
   op: ['Op', 'Operation'],
   kind: ['Entry.Kind', 'Kind'],
@@ -79,7 +84,9 @@ const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
   forget: ['Forget'],
 }
 
-/** The requests of `join` and `promote` need not name a datacenter. */
+/**
+ * The fields to log from `Federation.*` replies. For `join` and `promote`, the datacenter may appear only in the reply.
+ */
 const FEDERATION_REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
   member: ['Datacenter'],
   primary: ['Primary'],
@@ -118,10 +125,10 @@ export function changesState(operation: AnyOperation, args: object): boolean {
 }
 
 /**
- * Returns the identifiers in a request.
+ * Extracts the identifiers to log from a request.
  *
- * @param isAccessor - whether a token with this accessor ID exists. Otherwise the ID is left out, because it could be a
- *   secret that the client has put in the wrong place.
+ * @param isAccessor - whether a token with this accessor ID exists. An ID that matches no token is not logged, because
+ *   it could be a secret that the client has put in the wrong place.
  */
 export function requestTarget(operation: string, args: object, isAccessor: (id: string) => boolean): AuditTarget {
   const token = valueAt(args, 'TokenID')
@@ -129,7 +136,7 @@ export function requestTarget(operation: string, args: object, isAccessor: (id: 
   return { ...(typeof token === 'string' && isAccessor(token) && { token }), ...pick(args, fields) }
 }
 
-/** Returns the identifiers in a reply. Links to policies and roles are shown only for a write. */
+/** Extracts the identifiers to log from a reply. Links to policies and roles are shown only for a write. */
 export function replyTarget(operation: string, reply: unknown, isWrite: boolean): AuditTarget {
   if (isFederation(operation)) return pick(reply, FEDERATION_REPLY_FIELDS)
   return pick(reply, isWrite ? REPLY_FIELDS : { token: REPLY_FIELDS.token ?? [] })

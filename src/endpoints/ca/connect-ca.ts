@@ -113,8 +113,8 @@ export const sign = callOperation({
 })
 
 /**
- * Signs a secondary datacenter's intermediate CA. Only the primary can do this. The intermediate speaks for the
- * datacenter in the caller's certificate, whatever the request says.
+ * Signs a secondary datacenter's intermediate CA. Only the primary can do this. The intermediate is issued for the
+ * datacenter in the caller's TLS certificate, regardless of the datacenter that the request claims.
  */
 export const signIntermediate = callOperation({
   name: 'ConnectCA.SignIntermediate',
@@ -127,7 +127,9 @@ export const signIntermediate = callOperation({
   async run(context, { CSR, Token, AcceptsName }) {
     const { callerDatacenter, state } = context
     const member = activeMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
-    // A holder of the federation secret has a token with operator:write, and can forge any server certificate.
+    // Require an invited datacenter's member credential. The ACL and TLS checks alone do not prove the caller's
+    // identity, because anyone with the federation secret has an operator:write token and can forge any server
+    // certificate.
     if (member?.JoinedBy === 'invitation' && !member.CredentialHashes?.includes(credentialHash(Token))) {
       throw caError('CA_ISSUER_REFUSED', { reason: `the caller has no member credential of "${member.Datacenter}"` })
     }

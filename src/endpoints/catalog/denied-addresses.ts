@@ -1,6 +1,6 @@
 /**
- * Tells which service a transparent proxy tried to reach at an address that intentions deny it. The proxy has no
- * upstream for such a service, so it knows only the address.
+ * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
+ * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
 import { canonicalHost } from '#base'
 import { CLUSTER_SET_DOMAIN, checkIntention, clusterIpsOf, parseUpstreamId } from '#mesh'
@@ -32,18 +32,26 @@ function ownersOf(tx: ReadTx, here: string): Owners {
   return owners
 }
 
-/** Whether a service accepts plaintext, which is what a proxy sends to a ClusterIP without an upstream. */
+/**
+ * Whether a service is in permissive mTLS mode. A proxy with no upstream for a ClusterIP connects in plaintext, and a
+ * permissive service accepts that connection.
+ */
 const isPermissive = ({ configEntries }: ReadTx, service: string): boolean =>
   (configEntries.get('service-defaults', service)?.MutualTLSMode ||
     configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
-/** A denied call to a ServiceImport reaches no datacenter. It is attributed to this one, or else to the first exporter. */
+/**
+ * Chooses the datacenter to report for a denied call to a ServiceImport, since the call never reached any datacenter.
+ * Prefers the local datacenter if it exports the service, and otherwise the first exporting datacenter.
+ */
 function exporterOf(tx: ReadTx, here: string, service: string): string {
   const exporters = (clusterSetService(tx, here, service)?.Exporters ?? []).map(({ Datacenter }) => Datacenter)
   return exporters.includes(here) ? here : (exporters[0] ?? here)
 }
 
-/** Looks up the ClusterIPs, virtual IPs and ServiceImport addresses of one datacenter. */
+/**
+ * Finds the service behind the destination of a denied connection: a ClusterIP, virtual IP or ServiceImport address.
+ */
 export class DeniedAddresses {
   readonly #state: State
   readonly #defaultAllow: boolean
@@ -54,7 +62,7 @@ export class DeniedAddresses {
     this.#defaultAllow = defaultAllow
   }
 
-  /** Returns the service at an address, if intentions deny `source` every call to it. */
+  /** Returns the service at an address, if intentions deny all calls from `source` to that service. */
   deniedOwner(source: string, address: string): AddressOwner | undefined {
     const here = this.#state.datacenter
     if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))

@@ -35,7 +35,10 @@ export function distancesFrom(state: State, datacenter: string, source: QuerySou
   return (node) => (node.toLowerCase() === sourceNode ? 0 : (distances.get(node) ?? Number.POSITIVE_INFINITY))
 }
 
-/** Coordinates in different network segments are not comparable. */
+/**
+ * Estimates the round-trip time in seconds. Returns infinity across network segments, whose coordinates are not
+ * comparable.
+ */
 function between(a: NodeCoordinate, b: NodeCoordinate): number {
   if (a.Segment !== b.Segment || a.Coord === null || b.Coord === null) return Number.POSITIVE_INFINITY
   return coordinateDistanceS(toGossipCoordinate(a.Coord), toGossipCoordinate(b.Coord))

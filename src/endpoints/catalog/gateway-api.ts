@@ -1,7 +1,7 @@
 /**
- * The operations on the Gateway API records that the controller publishes to the servers of its datacenter.
+ * RPC operations for the Gateway API records that the Kubernetes controller publishes to the servers of its datacenter.
  *
- * They need the same permissions as the `api-gateway` and `http-route` config entries.
+ * These operations require the same permissions as the `api-gateway` and `http-route` config entries.
  */
 import { foldCase } from '#base'
 import {
@@ -41,7 +41,7 @@ export const listGatewayApi = readOperation({
 })
 
 /**
- * Deletes and then puts records in one transaction.
+ * Deletes and writes gateway and route records in one transaction, deletions first.
  * @returns true
  */
 export const applyGatewayApi = writeOperation({
@@ -74,7 +74,10 @@ const invalid = (problem: string) => endpointError('GATEWAY_API_INVALID', { prob
 
 type Records = readonly { readonly Namespace: string }[]
 
-/** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
+/**
+ * Describes the limit that a write would exceed, if any. Concurrent writes through different servers can leave a count
+ * slightly over its limit, so a write that does not increase the count is always allowed.
+ */
 function limitProblem(kind: 'gateways' | 'routes', before: Records, after: Records, puts: Records): string | undefined {
   const [limit, perNamespace] = [GATEWAY_API_LIMITS[kind], GATEWAY_API_LIMITS[`${kind}PerNamespace`]]
   if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} ${kind}`

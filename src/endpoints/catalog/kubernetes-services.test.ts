@@ -185,7 +185,7 @@ test("another datacenter's valid records give its pods virtual IPs and its servi
       ['redis-0', 'dc2', short],
     ],
   )
-  // Until the leader releases the virtual IPs, they must not lead to the default port.
+  // Until the leader releases the virtual IPs, traffic to them must not be routed to the default port.
   await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services })))
   assert.deepEqual(
     (await upstreams()).Upstreams?.map(({ Service }) => Service),

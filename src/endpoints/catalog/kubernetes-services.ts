@@ -1,8 +1,9 @@
 /**
- * The operations on KubernetesService records, which the controller publishes to the servers of its datacenter.
+ * RPC operations for KubernetesService records, which the Kubernetes controller publishes to the servers of its
+ * datacenter.
  *
- * A record redirects the traffic of every transparent proxy that dials its ClusterIPs, so a write needs `mesh:write`
- * and not just `service:write`.
+ * A record redirects the traffic of every transparent proxy that dials the record's ClusterIPs, so a write needs
+ * `mesh:write` and not just `service:write`.
  */
 import {
   bool,
@@ -15,7 +16,7 @@ import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceIdProblem, kubernetesServic
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 
-/** Lists the records of a datacenter, sorted by ID. */
+/** Lists the KubernetesService records of a datacenter, sorted by ID. */
 export const listKubernetesServices = readOperation({
   name: 'Hanse.KubernetesServiceList',
   args: DCSpecificRequest,
@@ -26,7 +27,8 @@ export const listKubernetesServices = readOperation({
 })
 
 /**
- * Deletes and then puts records in one transaction, so that a ClusterIP can move between records without a gap.
+ * Deletes and writes KubernetesService records in one transaction (deletions first), so that a ClusterIP can move
+ * between records without a gap.
  * @returns true
  */
 export const applyKubernetesServices = writeOperation({
@@ -55,7 +57,10 @@ const invalid = (problem: string) => endpointError('KUBERNETES_SERVICE_INVALID',
 
 type Records = readonly KubernetesService[]
 
-/** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
+/**
+ * Describes the limit that a write would exceed, if any. Concurrent writes through different servers can leave a count
+ * slightly over its limit, so a write that does not increase the count is always allowed.
+ */
 function limitProblem(before: Records, after: Records, puts: Records): string | undefined {
   const { records: limit, recordsPerNamespace } = KUBERNETES_SERVICE_LIMITS
   if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} records`

@@ -1,6 +1,6 @@
 /**
- * The virtual IPs that follow from KubernetesService records: those of ports and of single pods, in this datacenter and
- * in others. Also decides which unused virtual IPs are kept for a while.
+ * Determines from KubernetesService records which named ports and individual pods need a virtual IP, both in this
+ * datacenter and in remote ones. Also delays the release of unused virtual IPs.
  */
 import { foldCase } from '#base'
 import { type FederationState, KubernetesService } from '#codec'
@@ -14,24 +14,33 @@ import {
 } from '#mesh'
 import type { ReadTx } from '#state'
 
-/** Maximum pods with a virtual IP in one datacenter. Each is a cluster in every sidecar that may call its service. */
+/**
+ * Maximum pods with a virtual IP in one datacenter. Each such pod adds an Envoy cluster to every sidecar that may call
+ * the pod's service.
+ */
 export const MAX_HOST_IPS = 8_192
 /** Maximum pods with a virtual IP in one namespace, so that one tenant cannot use up MAX_HOST_IPS. */
 export const MAX_HOST_IPS_PER_NAMESPACE = 1_024
-/** How long a Kubernetes Service or pod keeps its virtual IP after its last use. It covers the restart of a pod. */
+/** How long a Kubernetes Service or pod keeps its virtual IP after its last use. Long enough to cover a pod restart. */
 export const RETENTION_MS = 600_000
-/** Maximum retained virtual IPs. Indexed Jobs can produce new host names without end. */
+/**
+ * Maximum number of unused virtual IPs whose release is delayed. The limit is needed because Indexed Jobs can create an
+ * unbounded number of pod hostnames.
+ */
 const MAX_RETAINED = 2_048
 
-/** Returns the record that applies to a service's virtual IPs. If there are several, the lowest ID wins. */
+/**
+ * Returns the KubernetesService record that applies to traffic for a service's virtual IPs. If several records qualify,
+ * the lowest ID wins.
+ */
 export const recordOfVirtualIps = (records: readonly KubernetesService[] | undefined): KubernetesService | undefined =>
   records?.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
 
-/** Returns this datacenter's records by case-folded service name. */
+/** Groups this datacenter's KubernetesService records by case-folded service name. */
 export const recordsByService = (tx: ReadTx): ReadonlyMap<string, readonly KubernetesService[]> =>
   Map.groupBy(tx.kubernetesServices.all(), ({ Service }) => foldCase(Service))
 
-/** Whether a virtual IP's name is that of a ServiceImport. */
+/** Whether the virtual IP that is stored under `name` belongs to a ServiceImport. */
 export const isImportAddress = (name: string): boolean => parseUpstreamId(name, '').datacenter === CLUSTER_SET_DOMAIN
 
 /** Returns the upstream IDs of a record's named ports. */
@@ -44,7 +53,10 @@ export interface HostNames {
   readonly overLimit: readonly string[]
 }
 
-/** Selects the pods that get a virtual IP. At a limit, a pod that `hasAddress` is not displaced by a new one. */
+/**
+ * Selects the pods that get a virtual IP. If a limit is reached, pods that already have a virtual IP take priority over
+ * new pods.
+ */
 export function hostNamesOf(records: readonly KubernetesService[], hasAddress: (name: string) => boolean): HostNames {
   const pods = records.flatMap(({ Namespace, Service, Hosts }) =>
     (Hosts ?? []).map((host) => ({ Namespace, name: serviceHostName(Service, host) })),
@@ -65,8 +77,8 @@ export function hostNamesOf(records: readonly KubernetesService[], hasAddress: (
 const remoteRecords = new WeakMap<FederationState, ReadonlyMap<string, KubernetesService>>()
 
 /**
- * Returns the records that another datacenter has published, by case-folded service name. That datacenter may run any
- * release, so an invalid record is skipped.
+ * Returns the KubernetesService records that another datacenter has published, by case-folded service name. That
+ * datacenter may run any release, so an invalid record is skipped.
  */
 export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, KubernetesService> {
   const known = remoteRecords.get(state)
@@ -76,7 +88,8 @@ export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, Kub
     const { Service } = published
     const { namespace: Namespace, name: Name } = splitQualifiedName(Service)
     const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
-    // A mesh service's name need not be a DNS label.
+    // Validate with a stand-in for Name, because validation requires a DNS label and a mesh service name may not be
+    // one.
     const isValid = kubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
     if (isValid) records.set(foldCase(Service), record)
   }
@@ -88,7 +101,8 @@ const remoteServices = new WeakMap<FederationState, ReadonlyMap<string, string>>
 
 /**
  * Returns the services and named ports that another datacenter offers, by case-folded name. A Kubernetes Service with
- * named ports is announced only by its record, so it is unknown for as long as its ports are.
+ * named ports is advertised only through its KubernetesService record, not in `state.Services`. Such a service
+ * therefore never appears here before its ports are known.
  */
 export function remoteServicesOf(state: FederationState): ReadonlyMap<string, string> {
   const known = remoteServices.get(state)
@@ -100,10 +114,10 @@ export function remoteServicesOf(state: FederationState): ReadonlyMap<string, st
 }
 
 /**
- * Delays the release of the virtual IPs of Kubernetes Services, their pods and imports. Otherwise the restart of a pod
- * would free an address that clients have cached, and the next allocation would give it to another service.
+ * Delays the release of the virtual IPs of Kubernetes Services, their pods, and ServiceImports. Without the delay, a
+ * pod restart would free an address that clients have cached, and the next allocation would give it to another service.
  *
- * The times are in the leader's memory. A new leader starts every delay again.
+ * The timers exist only in the leader's memory, so a leader change restarts every delay.
  */
 export class VirtualIpRetention {
   /** When each retained name was first seen unused, oldest first. */
@@ -114,8 +128,9 @@ export class VirtualIpRetention {
    * Returns the case-folded names that keep their virtual IP.
    *
    * @param unused - the case-folded local names that have a virtual IP, but neither instances nor config entries
-   * @param withoutInstances - the case-folded names that only config entries refer to. Deleting the last entry takes
-   *   such a service out of the mesh at once, because its ClusterIP may have endpoints outside the mesh.
+   * @param withoutInstances - the case-folded names that only config entries refer to. Such a service loses its virtual
+   *   IP without delay when its last config entry is deleted, because its ClusterIP may have endpoints outside the
+   *   mesh.
    */
   update(
     unused: readonly string[],
@@ -130,7 +145,8 @@ export class VirtualIpRetention {
     })
     const since = candidates.map((name) => [name, this.#unusedSince.get(name) ?? nowMs] as const)
     this.#unusedSince = new Map(since.sort(([, a], [, b]) => a - b))
-    // A release can take several passes, so a name stays listed until its virtual IP is gone.
+    // Releasing virtual IPs can take several reconciliation passes, so keep a name in this set until its virtual IP is
+    // gone.
     this.#withoutInstances = new Set([
       ...withoutInstances,
       ...unused.filter((name) => this.#withoutInstances.has(name)),

@@ -1,5 +1,5 @@
 /**
- * Tests the exports and imports of one datacenter: limits, virtual IPs, and whose exports count.
+ * Tests the exports and imports of one datacenter: limits, virtual IPs, and which datacenters' exports are accepted.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

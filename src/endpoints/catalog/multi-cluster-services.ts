@@ -1,6 +1,6 @@
 /**
- * The operations of Multi-Cluster Services: the controller writes its cluster's exports and reads the imports, and DNS
- * reads single imports.
+ * RPC operations for Multi-Cluster Services. The Kubernetes controller writes its cluster's ServiceExports and lists
+ * the ServiceImports. The DNS server looks up one ServiceImport at a time.
  *
  * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
  */
@@ -21,7 +21,10 @@ import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import { exportPermission, serviceImport, serviceImports, validExportsOf } from './service-imports.ts'
 
-/** Lists the exports and imports of a datacenter. Imports have the pods' addresses, so each needs `service:read`. */
+/**
+ * Lists a datacenter's ServiceExports and ServiceImports. Requires `service:read` on all services, because
+ * ServiceImports contain pod addresses.
+ */
 export const listMultiClusterServices = readOperation({
   name: 'Hanse.MultiClusterServiceList',
   args: DCSpecificRequest,
@@ -29,7 +32,8 @@ export const listMultiClusterServices = readOperation({
   scope: 'datacenter',
   authorize(_, permissions) {
     permissions.need(permissions.allows.meshRead(), 'mesh:read')
-    // A partial list would make the controller delete the other imports.
+    // Deny the request instead of filtering the list, because the controller deletes ServiceImports that are not
+    // listed.
     permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
   },
   query(tx, _, { datacenter, isFederated }) {
@@ -50,7 +54,7 @@ export const listMultiClusterServices = readOperation({
   },
 })
 
-/** Reads the import of a mesh service. Without `service:read`, there seems to be none. */
+/** Reads the ServiceImport of a mesh service. `Import` is null if the token lacks `service:read` on the service. */
 export const getServiceImport = readOperation({
   name: 'Hanse.ServiceImport',
   args: ServiceSpecificRequest,
@@ -69,7 +73,7 @@ export const getServiceImport = readOperation({
 })
 
 /**
- * Changes the settings, and deletes and then puts exports, in one transaction.
+ * Updates the multi-cluster settings and the ServiceExports in one transaction. Deletions are applied before writes.
  * @returns true
  */
 export const applyServiceExports = writeOperation({
@@ -102,7 +106,10 @@ const sizes = new IdentityMemo<number>()
 const bytesOf = (records: readonly ServiceExport[]): number =>
   records.reduce((sum, record) => sum + sizes.get([record], () => encode(ServiceExport, record).length), 0)
 
-/** Concurrent writes through several servers can exceed a limit slightly. Updates must still succeed then. */
+/**
+ * Describes the limit that a write would exceed, if any. Concurrent writes through different servers can leave a total
+ * slightly over its limit, so a write that does not increase the total is always allowed.
+ */
 function limitProblem(before: readonly ServiceExport[], after: readonly ServiceExport[]): string | undefined {
   const { exports: limit, exportsPerNamespace, totalBytes } = SERVICE_EXPORT_LIMITS
   if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} exports`

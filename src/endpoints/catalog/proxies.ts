@@ -85,7 +85,8 @@ async function fetchServerProxies(
 
 function localProxies({ ports, state, permissions }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
   const connected = ports.proxies?.() ?? []
-  // The complete list has one entry per process. A service's list also has the Envoys that serve it additionally.
+  // One Envoy can be the sidecar of several services. The unfiltered list shows each Envoy once. When filtering by
+  // service, also match the Envoy's additional proxy registrations.
   const listed = Service === '' ? connected : connected.flatMap(withAdditional)
   return state.read((tx) => listed.flatMap((proxy) => visible(tx, proxy, Service, permissions))).value
 }

@@ -39,7 +39,7 @@ export interface NodeRecords {
   readonly node: string
   services(id: string): readonly ServiceRecord[]
   checks(id: string): readonly CheckRecord[]
-  /** Whether any token can be bound to a pod. True if absent. */
+  /** Whether the datacenter has or can issue pod-bound ACL tokens. Assumed true if this method is not provided. */
   hasPodBindings?(): boolean
 }
 

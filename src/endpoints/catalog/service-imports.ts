@@ -1,6 +1,7 @@
 /**
- * The imports of this datacenter: its own exports, merged with those in the federation states of the others. Imports
- * are derived on each read and never stored. A datacenter that does not take part has none.
+ * Computes this datacenter's ServiceImports by merging the local ServiceExports with the exports that other datacenters
+ * publish in their federation states. Imports are derived on each read and never stored. There are no imports if
+ * Multi-Cluster Services is disabled in this datacenter.
  */
 import { foldCase } from '#base'
 import { activeMember, isFormerMember } from '#ca'
@@ -36,7 +37,10 @@ const serviceOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'
 const NONE: ExportsById = new Map()
 const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
 
-/** Indexes the exports of another datacenter. It may be hostile, so invalid and excess records are skipped. */
+/**
+ * Indexes another datacenter's ServiceExports by ID. That datacenter is not trusted, so records that are invalid or
+ * exceed the limits are skipped.
+ */
 export function validExportsOf(published: readonly ServiceExport[] | null): ExportsById {
   if (published === null) return NONE
   const known = validated.get(published)
@@ -52,11 +56,12 @@ export function validExportsOf(published: readonly ServiceExport[] | null): Expo
 }
 
 /**
- * Returns a function that tells whether other datacenters accept an export of `datacenter`. An export redirects the
- * service's traffic everywhere, as a config entry does, so an invited member needs the same grant for it.
+ * Returns a predicate for whether `datacenter` may export a service to the other datacenters. Like a config entry, an
+ * export redirects the service's traffic everywhere. A datacenter that joined by invitation may therefore export only
+ * services whose config entries it may write (`ConfigWritePrefixes`).
  *
- * Each datacenter checks this itself, so that a new grant applies at once, and an eviction holds even if the primary
- * has forgotten it.
+ * Every importing datacenter runs this check, not just the primary. A new grant therefore applies immediately, and an
+ * evicted datacenter's exports stay blocked even if the primary has lost its record of the eviction.
  */
 export function exportPermission(
   trust: FederationTrust | undefined,
@@ -69,13 +74,17 @@ export function exportPermission(
   return (record) => prefixes.some((prefix) => serviceOf(record).startsWith(prefix))
 }
 
-/** Whether retained exports no longer count, because their datacenter is back or has been evicted. */
+/**
+ * Whether the exports that were retained for an absent datacenter are obsolete, because that datacenter has a
+ * federation state again or has been evicted.
+ */
 export const isObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentExports): boolean =>
   tx.federationStates.get(Datacenter) !== undefined || activeMember(tx.federationTrust(), Datacenter)?.ID !== MemberID
 
 /**
- * Deletes a federation state, but retains its exports while the datacenter is a member. Otherwise a restart of its
- * servers would delete its imports everywhere, and change the outcome of conflicts.
+ * Deletes a datacenter's federation state, but retains its ServiceExports if it is still a federation member. Without
+ * them, a restart of that datacenter's servers would delete the matching ServiceImports in all other datacenters, and
+ * could change which export wins a conflict.
  *
  * @returns whether the state existed
  */
@@ -90,7 +99,8 @@ export function deleteStateRetainingExports(tx: WriteTx, datacenter: string): bo
 }
 
 function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
-  // The replicas of a datacenter that has left are never updated again.
+  // If this datacenter has left the federation, ignore the replicated federation states, because they are no longer
+  // updated.
   if (isFormerMember(tx.federationTrust(), here)) return []
   const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
   const absent = tx
@@ -101,7 +111,9 @@ function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, Ex
 
 type ExportGroups = readonly (readonly SourcedExport[])[]
 
-/** The last result of allExports(), which the query of every transparent proxy's service needs after a change. */
+/**
+ * Memoizes allExports(), because after each change it is called once for every service that has a transparent proxy.
+ */
 const grouped = new WeakMap<object, { readonly inputs: readonly unknown[]; readonly groups: ExportGroups }>()
 
 /** Returns the exports of all datacenters, grouped by Service and sorted by ID. */
@@ -161,7 +173,7 @@ export const serviceImports = (tx: ReadTx, here: string): readonly ServiceImport
 export const serviceImport = (tx: ReadTx, here: string, service: string): ServiceImport | undefined =>
   importOf(tx, exportsOf(tx, here, service))
 
-/** Returns the names of the virtual IPs that the imports need. */
+/** Returns the names under which virtual IPs must be allocated, one for each ServiceImport that is not headless. */
 export const importAddressNames = (tx: ReadTx, here: string): readonly string[] =>
   allExports(tx, here).flatMap((exports) => {
     const merged = mergedOnce(exports)
@@ -171,7 +183,10 @@ export const importAddressNames = (tx: ReadTx, here: string): readonly string[] 
 const tcpPortsOf = (ports: readonly ExportedPort[] | null): readonly ExportedPort[] =>
   (ports ?? []).filter(({ Protocol }) => Protocol === 'TCP')
 
-/** Joins an export with its datacenter's KubernetesService record, which names the ports of the sidecars. */
+/**
+ * Maps an export's ports to the named ports of the exporting datacenter's sidecars, using that datacenter's
+ * KubernetesService record.
+ */
 function exporterOf(tx: ReadTx, here: string, source: SourcedExport, ports: readonly number[]): ClusterSetExporter {
   const { datacenter, record } = source
   const service = qualifiedName(record.Namespace, record.Name)
@@ -211,7 +226,10 @@ function clusterSetServiceOf(
   })
 }
 
-/** Returns what proxies need to know about the wanted imports of the datacenter `here`, including the headless ones. */
+/**
+ * Returns the proxy routing data (virtual IP, ports, exporting datacenters) of each ServiceImport that passes
+ * `isWanted`, including headless imports. `here` is the local datacenter.
+ */
 export const clusterSetServices = (
   tx: ReadTx,
   here: string,
@@ -221,6 +239,9 @@ export const clusterSetServices = (
     .filter(([first]) => first !== undefined && isWanted(serviceOf(first.record)))
     .flatMap((exports) => clusterSetServiceOf(tx, here, exports) ?? [])
 
-/** Returns what proxies need to know about the import of one mesh service; undefined if nobody exports it. */
+/**
+ * Returns the proxy routing data of one mesh service's ServiceImport, or undefined if no datacenter exports the
+ * service.
+ */
 export const clusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>
   clusterSetServiceOf(tx, here, exportsOf(tx, here, service))

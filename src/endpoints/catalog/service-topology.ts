@@ -90,7 +90,7 @@ export const serviceTopology = readOperation({
     })
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
-  // Do not reveal whether any service that ACLs hide is a downstream of this service.
+  // Do not reveal whether this service has downstreams that the token may not read.
   reach: (_, permissions) => aclReadCoverageForCatalog(permissions),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })

@@ -37,7 +37,10 @@ function registeredTags({ TaggedAddresses }: NodeService): readonly Tag[] {
   return Object.entries(TaggedAddresses ?? {}).filter(([name]) => name.split(':')[0] !== TAG)
 }
 
-/** @returns undefined if no mesh service is reached through the instance */
+/**
+ * Returns an instance's `consul-virtual` tagged addresses, or undefined if no mesh service is reached through the
+ * instance
+ */
 function virtualTags(tx: ReadTx, service: NodeService): readonly Tag[] | undefined {
   const tag = (name: string, of: string, Port: number): readonly Tag[] => {
     const Address = tx.virtualAddresses.get(of)?.Address

@@ -3,8 +3,9 @@
  * from 240.0.0.1 upwards, which transparent proxy clients dial.
  *
  * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries
- * and for services in other datacenters, and releases those that are no longer registered or configured. Each
- * datacenter allocates independently, so the same address means different services in different datacenters.
+ * and for services in other datacenters, and releases the virtual IPs of services that are no longer registered or
+ * configured. Each datacenter allocates independently, so the same address means different services in different
+ * datacenters.
  */
 import { type Clock, foldCase, isWildcardName, type Logger, type Metrics, messageOf, type Timer } from '#base'
 import { activeMembers } from '#ca'
@@ -65,13 +66,13 @@ interface PendingChanges {
   readonly unused: readonly string[]
   /** Instances whose virtual IP tags are out of date. */
   readonly staleTags: readonly ServiceInstance[]
-  /** Datacenters whose retained exports no longer count. */
+  /** Datacenters whose retained ServiceExports can be deleted, because the datacenter is back or was evicted. */
   readonly obsoleteExports: readonly string[]
   /** Namespaces with pods that get no virtual IP because of a limit. */
   readonly overLimit: readonly string[]
 }
 
-/** The retained virtual IPs, and the current time. */
+/** The unused virtual IPs whose release is being delayed, and the current time. */
 interface Retention {
   readonly retained: VirtualIpRetention
   readonly nowMs: number
@@ -94,7 +95,10 @@ function pendingChanges(tx: ReadTx, datacenter: string, retention: Retention): P
 const hasChanges = ({ missing, unused, staleTags, obsoleteExports }: PendingChanges): boolean =>
   missing.length + unused.length + staleTags.length + obsoleteExports.length > 0
 
-/** Returns the names that need or keep a virtual IP, keyed by their case-folded form, like `held`. */
+/**
+ * Returns the names that should have a virtual IP. `held` contains the names that currently have one. Both maps are
+ * keyed by case-folded name.
+ */
 function namesWithAddresses(
   tx: ReadTx,
   here: string,
@@ -127,7 +131,7 @@ function namesWithAddresses(
       !wanted.has(key) && !listed.has(key) && ['', CLUSTER_SET_DOMAIN].includes(parseUpstreamId(key, '').datacenter),
   )
   const kept = retained.update(unused, withoutInstances, records, nowMs)
-  // A record counts only while the mesh knows its service.
+  // A KubernetesService's ports and pods get virtual IPs only while the service itself has a virtual IP.
   const isKnown = (service: string) => wanted.has(service) || kept.has(service)
   const known = [...records].flatMap(([service, own]) => (isKnown(service) ? [own] : []))
   const hosts = hostNamesOf(
@@ -140,8 +144,9 @@ function namesWithAddresses(
 }
 
 /**
- * Returns the held names in members that have no federation state. Such a member may only be restarting, and clients
- * that have cached one of its virtual IPs must not reach another service there.
+ * Returns the allocated names that belong to member datacenters with no current federation state. Such a datacenter may
+ * just be restarting, so its virtual IPs are kept. Reassigning one would send clients that have cached the address to a
+ * different service.
  */
 function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): readonly string[] {
   const members = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)

@@ -33,7 +33,8 @@ export const virtualUpstreams = readOperation({
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
     const isCallable = allowedDestinationPredicate(entrySource(tx), question)
-    // As in Consul, the default policy alone does not make a service outside Kubernetes its own upstream.
+    // As in Consul, a non-Kubernetes service is its own upstream only if an intention explicitly allows it to call
+    // itself. A default policy of `allow` is not enough.
     const callsItself =
       !defaultAllow ||
       tx.kubernetesServices.ofService(source).length > 0 ||
@@ -45,13 +46,16 @@ export const virtualUpstreams = readOperation({
       const target = parseUpstreamId(id, datacenter)
       const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
       if (Datacenter === CLUSTER_SET_DOMAIN || !isCallable(Service)) return []
-      // A virtual IP outlives its service's announcement briefly. Without the record, all its ports would lead to one.
+      // Skip a remote service that its datacenter no longer advertises, even though its virtual IP still exists for a
+      // short time. Without the service's KubernetesService record, traffic for all of its ports would be routed to a
+      // single port.
       if (Port === '' && Datacenter !== datacenter && !isAnnounced(Service, Datacenter)) return []
       const config = settings(Service)
       // External destinations have no named ports and no pods.
       if ((Port !== '' || Host !== '') && config.Destination !== null) return []
       const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
-      // The instances of an external destination dial its addresses themselves, not through a terminating gateway.
+      // An external destination is never its own upstream: its instances dial the destination's addresses directly, not
+      // through a terminating gateway.
       if (isItself && (!callsItself || config.Destination !== null)) return []
       const Kubernetes = recordsOf(target)
       return [
@@ -86,7 +90,10 @@ function announcementLookup(tx: ReadTx): (service: string, datacenter: string) =
 
 const shortLists = new WeakMap<KubernetesService, readonly KubernetesService[]>()
 
-/** Lists a record without its ClusterIPs and hosts. All upstreams of the record share the list. */
+/**
+ * Returns a one-element list with a copy of the record, minus its ClusterIPs and hosts. The list is memoized, so that
+ * all upstreams for the record share it.
+ */
 function withoutAddresses(record: KubernetesService | undefined): readonly KubernetesService[] | null {
   if (record === undefined) return null
   const short = shortLists.get(record) ?? [{ ...record, ClusterIPs: null, Hosts: null }]
@@ -94,7 +101,7 @@ function withoutAddresses(record: KubernetesService | undefined): readonly Kuber
   return short
 }
 
-/** Returns a function that gives the value of `VirtualUpstream.Kubernetes`. */
+/** Returns a function that looks up an upstream's KubernetesService records, for `VirtualUpstream.Kubernetes`. */
 function kubernetesLookup(
   tx: ReadTx,
   here: string,

@@ -19,7 +19,8 @@ const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
 /**
- * @param added - descriptions of a new source with a datacenter, and of a new intention with a namespace wildcard
+ * Throws if a write uses an intention feature that some server does not support. `callers` describes a newly added
+ * source with a datacenter, and `intention` a newly added namespace wildcard. Each is undefined if the write adds none.
  */
 function rejectIfUnsupported(
   { callers, intention }: { readonly callers: string | undefined; readonly intention: string | undefined },
@@ -54,10 +55,11 @@ function sourcesWithDatacenter(entry: ServiceIntentions | undefined): ReadonlyMa
 }
 
 /**
- * Validates a config entry write in the primary.
+ * Rejects a config entry write in the primary datacenter if it adds an intention that some server cannot enforce.
  *
  * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds an intention with a source datacenter while some
- *   server in the federation does not support source datacenters; NAMESPACE_WILDCARD_UNSUPPORTED likewise
+ *   server in the federation does not support source datacenters; NAMESPACE_WILDCARD_UNSUPPORTED if the same is true of
+ *   a namespace wildcard
  */
 export function requireEnforceableIntentions(
   { callerDatacenters }: Ports,
@@ -68,7 +70,8 @@ export function requireEnforceableIntentions(
   if (entry.Kind !== 'service-intentions' || callerDatacenters === undefined) return
   const known = sourcesWithDatacenter(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...sourcesWithDatacenter(entry)].find(([key]) => !known.has(key))
-  // A lost primary may never be seen again, and its release supports both features.
+  // Skip a former primary that was declared lost. Its servers may never be seen again, which would block these writes
+  // forever, and its Hanse release is known to support both features.
   const datacenters = () =>
     tx.federationStates
       .all()

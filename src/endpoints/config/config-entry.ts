@@ -57,13 +57,13 @@ const LEGACY_KINDS: readonly ConfigEntryKind[] = [
 const UPSERTS: ReadonlySet<string> = new Set(['', 'upsert', 'upsert-with-status'])
 const CONDITIONAL_UPSERTS: ReadonlySet<string> = new Set(['cas', 'upsert-cas'])
 
-/** @throws HanseError ENTRY_KIND for an unknown kind */
+/** Returns the request's config entry. @throws HanseError ENTRY_KIND for an unknown kind */
 function entryOf({ Kind, Entry }: ConfigEntryRequest): ConfigEntry {
   if (Entry === null) throw meshError('ENTRY_KIND', { kind: Kind })
   return Entry
 }
 
-/** @throws HanseError ENTRY_KIND */
+/** Validates the name of a config entry kind. @throws HanseError ENTRY_KIND */
 function kindOf(kind: string): ConfigEntryKind {
   if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
   return kind
@@ -166,7 +166,10 @@ export const list = readOperation({
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries ?? [], Filter) }),
 })
 
-/** Consul's community edition rejects a resolver with this field, so such a client must not have to store one. */
+/**
+ * Removes `PrioritizeByLocality` from a service-resolver. The client may be a Consul community edition server, which
+ * would reject a replicated entry that has this field.
+ */
 function withoutLocality(entry: ConfigEntry): ConfigEntry {
   if (entry.Kind !== 'service-resolver' || entry.PrioritizeByLocality === null) return entry
   return normalizeAndHashEntry({ ...entry, PrioritizeByLocality: null })
@@ -196,7 +199,7 @@ export const listAll = readOperation({
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries, Filter) }),
 })
 
-/** @throws HanseError FILTER_INVALID, with Consul's text */
+/** Returns the entries that match a filter expression. @throws HanseError FILTER_INVALID, with Consul's text */
 function applyFilter(entries: readonly ConfigEntry[], filter: string): readonly ConfigEntry[] {
   if (filter === '') return entries
   const matches = compileFilter(filter, configEntryFields)

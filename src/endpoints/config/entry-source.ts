@@ -15,9 +15,9 @@ export function entrySource(tx: ReadTx): EntrySource {
 }
 
 /**
- * Returns an entry source for writes. It reads whole kinds, because validation may touch any number of entries and a
- * transaction can have only a limited number of preconditions. Config entry writes are serialized, so the entries stay
- * valid until the commit.
+ * Returns an entry source for writes. It lists all entries of a kind instead of reading them by name, because each read
+ * by name adds a commit precondition. Validation may touch any number of entries, and a transaction can have only a
+ * limited number of preconditions. Config entry writes are serialized, so the entries stay valid until the commit.
  */
 export function entrySourceForWrites(tx: ReadTx): EntrySource {
   const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, ConfigEntry>>()

@@ -50,7 +50,7 @@ const DATA_ORIGIN = 'config'
 
 const invalid = (text: string): Error => endpointError('INVALID_REQUEST', { text })
 
-/** @throws HanseError INVALID_REQUEST */
+/** Returns the request's intention. @throws HanseError INVALID_REQUEST if there is none */
 function intentionOf({ Intention: given }: IntentionRequest): Intention {
   if (given === null) throw invalid('Must provide an intention')
   return given

@@ -7,7 +7,7 @@ import type { ConfigEntry, Intention } from '#codec'
 /** The source and destination of an intention that has a namespace wildcard. */
 type WildcardPair = Pick<Intention, 'SourceName' | 'DestinationName'>
 
-/** Returns the intentions of a write that have a namespace wildcard. */
+/** Returns the source-destination pairs that use a namespace wildcard, from a config entry or a single intention. */
 function wildcardPairs(about: ConfigEntry | Intention | undefined): readonly WildcardPair[] {
   if (about === undefined) return []
   const pairs = !('Kind' in about)
@@ -18,7 +18,10 @@ function wildcardPairs(about: ConfigEntry | Intention | undefined): readonly Wil
   return pairs.filter(({ SourceName, DestinationName }) => [SourceName, DestinationName].some(isNamespaceWildcard))
 }
 
-/** Describes an intention with a namespace wildcard that `now` adds to `before`; undefined if there is none. */
+/**
+ * Finds the first intention with a namespace wildcard that is in `now` but not in `before`, and describes it for an
+ * error message. Returns undefined if there is none.
+ */
 export function addedNamespaceWildcard(now: ConfigEntry | Intention, before?: ConfigEntry): string | undefined {
   const known = new Set(wildcardPairs(before).map(({ SourceName }) => foldCase(SourceName)))
   const added = wildcardPairs(now).find(({ SourceName }) => !known.has(foldCase(SourceName)))

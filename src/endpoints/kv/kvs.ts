@@ -52,7 +52,7 @@ const OPERATIONS: Readonly<Record<string, (tx: WriteTx, entry: DirEntry) => bool
   unlock: (tx, entry) => tx.unlockKv(withValue(entry)),
 }
 
-/** Only lock operations change `Session` and `LockIndex`, so the client's values are ignored. */
+/** Writes a KV entry. Only lock operations change `Session` and `LockIndex`, so the client's values are ignored. */
 function put(tx: WriteTx, entry: DirEntry): void {
   const known = tx.kv.get(entry.Key)
   tx.putKv({ ...withValue(entry), Session: known?.Session ?? '', LockIndex: known?.LockIndex ?? 0 })

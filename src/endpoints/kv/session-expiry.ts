@@ -23,8 +23,8 @@ const TICK_MS = 250
  */
 const IDLE_TICK_MS = 1_000
 /**
- * A timer tick that is this late means that the server was stalled and clients could not renew their sessions, so all
- * timers restart.
+ * If a tick is delayed by more than this, all expiry timers restart, because clients could not renew their sessions
+ * while the server was stalled.
  */
 const STALL_MS = 5_000
 const REPAIR_INTERVAL_MS = 30_000

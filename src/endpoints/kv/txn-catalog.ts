@@ -28,7 +28,10 @@ export function writesCatalog({ Verb }: { readonly Verb: string }): boolean {
   return WRITES.has(Verb)
 }
 
-/** @throws HanseError if a check-and-set index differs from the stored index; 0 means that the record must not exist */
+/**
+ * Enforces the `cas` and `delete-cas` verbs.
+ * @throws HanseError if a check-and-set index differs from the stored index; 0 means that the record must not exist
+ */
 function checkIndex(verb: string, known: number | undefined, given: number, what: string): void {
   if (verb === 'cas' && (known ?? 0) !== given) throw txnOpError(`failed to set ${what}, index is stale`)
   if (verb === 'delete-cas' && known !== undefined && known !== given) {

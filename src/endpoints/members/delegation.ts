@@ -1,8 +1,10 @@
 /**
- * Lets the local tokens of a member work with the records that only the primary stores or writes.
+ * Lets clients in a member datacenter use local tokens to manage config entries, intentions, policies and roles in the
+ * primary datacenter.
  *
- * The primary does not know a local token. So the member authorizes the request itself, and forwards it with its
- * member credential. The primary then applies the member's limits (member-writes.ts).
+ * The primary cannot resolve another datacenter's local token. The member datacenter therefore authorizes the request
+ * itself, and forwards it with the datacenter's member credential in place of the token. The primary then restricts
+ * what that datacenter may write (member-writes.ts).
  */
 import { decode, encode, type IntentionRequest, type QueryMeta } from '#codec'
 import { intentionById } from '#mesh'
@@ -13,7 +15,10 @@ import { unfilteredArgsOf } from '../query-key.ts'
 import { isDelegated } from './member-rights.ts'
 import { MEMBER_CREDENTIAL } from './member-secrets.ts'
 
-/** Returns the credential with which to forward a local token's request to the primary, if this member does that. */
+/**
+ * Returns the member credential to send in place of a local token when a request is forwarded to the primary. Returns
+ * undefined if the request cannot be delegated, or if this datacenter has no member credential.
+ */
 export function delegatingCredential(
   operation: string,
   args: object,
@@ -21,14 +26,17 @@ export function delegatingCredential(
 ): string | undefined {
   if (!isDelegated(operation)) return undefined
   return readState((tx) => {
-    // The destination of an intention that has not been replicated yet is unknown, so the request cannot be authorized.
+    // Do not delegate a write by ID if that intention has not been replicated to this datacenter yet. The ACL check
+    // needs the intention's destination, which is still unknown here.
     const id = operation === 'Intention.Apply' ? (args as IntentionRequest).Intention?.ID : undefined
     if (id && intentionById(entrySource(tx), id) === undefined) return undefined
     return tx.trustSecrets.get(MEMBER_CREDENTIAL)
   })
 }
 
-/** Removes from the primary's encoded reply what the local token may not see. */
+/**
+ * Applies the local token's ACL filter to the primary's encoded reply, which was fetched with the member credential.
+ */
 export function filterDelegatedReply<A extends ReadArgs, R extends QueryMeta>(
   operation: ReadOperation<A, R>,
   args: A,

@@ -1,5 +1,6 @@
 /**
- * Applies the trust record to RPC calls between datacenters: what a member may call, what its credential grants, and
+ * Access control for RPC calls between datacenters, based on the federation's trust record (the list of member
+ * datacenters). Decides which operations a member datacenter may call, which permissions its credential grants, and
  * which secrets it may receive.
  */
 import { ANONYMOUS_SECRET, aclError, assertionExpiry, assertToken, HIDDEN_SECRET, parseAssertion } from '#acl'
@@ -10,10 +11,12 @@ import { AclPermissions } from '../permissions.ts'
 import { credentialRights, isOpenToInvitedMembers } from './member-rights.ts'
 import { MEMBER_CREDENTIAL } from './member-secrets.ts'
 
-/** Maximum cached assertions. Signing takes too long to repeat for every forwarded call. */
+/** Maximum cached token assertions. Signing takes too long to repeat for every forwarded call. */
 const MAX_CACHED_ASSERTIONS = 4096
 
-/** The arguments of all operations that contain a token, other than the one that authorizes the request. */
+/**
+ * The request fields, across all operations, that can carry a token secret in addition to the request's own `Token`.
+ */
 interface EmbeddedSecrets {
   readonly Query?: { readonly Token?: string } | null
   readonly ACLToken?: { readonly SecretID: string; readonly Local: boolean }
@@ -24,7 +27,9 @@ interface EmbeddedSecrets {
 export interface MemberAccessOptions {
   readonly state: Pick<State, 'read'>
   readonly clock: Clock
-  /** The primary is read at each use, because a promotion changes it. */
+  /**
+   * The local and primary datacenter names. Do not cache `primaryDatacenter`: it changes when a secondary is promoted.
+   */
   readonly site: { readonly datacenter: string; readonly primaryDatacenter: string }
 }
 
@@ -38,8 +43,9 @@ export class MemberAccess {
   }
 
   /**
-   * Whether a datacenter must be treated as an invited member. Once the federation uses invitations, so is every
-   * datacenter that is not known to be an active member: this server's copy of the trust record may be out of date.
+   * Whether a datacenter is subject to the restrictions for datacenters that joined by invitation. Once the federation
+   * uses invitations, any datacenter that is not a known active member is restricted too, because this server's copy of
+   * the trust record may be out of date.
    */
   isRestricted(datacenter: string | undefined): boolean {
     const { state, site } = this.#options
@@ -49,15 +55,16 @@ export class MemberAccess {
       const trust = tx.federationTrust()
       const member = activeMember(trust, datacenter)
       if (member !== undefined) return member.JoinedBy === 'invitation'
-      // The first invitation starts the issuer binding, so this is known before the invited datacenter appears.
+      // `IssuerBinding` is set when the first invitation is issued, so it shows that invitations are in use even before
+      // the invited datacenter appears in `Members`.
       const hasInvited = trust?.IssuerBinding || trust?.Members?.some(({ JoinedBy }) => JoinedBy === 'invitation')
       return Boolean(hasInvited) || tx.trustSecrets.get(MEMBER_CREDENTIAL) !== undefined
     }).value
   }
 
   /**
-   * Rejects a call that an invited member may not make. Such a member's calls are never passed on either, because the
-   * next datacenter would take them for this datacenter's.
+   * Rejects a call from a datacenter that joined by invitation, unless the operation is on the allowlist. Also rejects
+   * any such call that would have to be forwarded, because the next datacenter would see this datacenter as the caller.
    *
    * @param target - the datacenter that the call would be forwarded to
    * @throws HanseError PERMISSION_REFUSED
@@ -67,7 +74,7 @@ export class MemberAccess {
     const { datacenter } = this.#options.site
     if (target === undefined && isOpenToInvitedMembers(operation, args)) return
     const what = target === undefined ? operation : `${operation} for "${target}"`
-    const reason = `"${caller}" joined by invitation, so its servers may not call ${what} in "${datacenter}": send the request to a server of "${target ?? datacenter}"`
+    const reason = `"${caller}" joined by invitation, so its servers may not call ${what} in "${datacenter}". Send the request directly to a server of "${target ?? datacenter}"`
     throw aclError('PERMISSION_REFUSED', { reason })
   }
 
@@ -83,7 +90,10 @@ export class MemberAccess {
     })
   }
 
-  /** Returns the permissions of a token that another datacenter's server has sent. */
+  /**
+   * Adjusts a token's permissions for the datacenter that forwarded the request. If that datacenter is restricted,
+   * responses withhold token secrets.
+   */
   tokenPermissions(permissions: AclPermissions, caller: string): AclPermissions {
     if (!this.isRestricted(caller)) return permissions
     const { accessor, allows, key, authenticated, preconditions } = permissions
@@ -95,15 +105,22 @@ export class MemberAccess {
     return this.#options.state.read((tx) => tx.federationTrust()).watch.onFire(callback)
   }
 
-  /** Rejects a request for an invited member that has a secret outside its `Token`. @throws PERMISSION_REFUSED */
+  /**
+   * Refuses to forward a request to a datacenter that joined by invitation if a field other than `Token` contains a
+   * token secret.
+   * @throws PERMISSION_REFUSED
+   */
   rejectEmbeddedSecrets({ Query, ACLToken, PrimaryToken, BootstrapSecret }: EmbeddedSecrets, datacenter: string): void {
     const secrets = [Query?.Token, ACLToken?.Local ? '' : ACLToken?.SecretID, PrimaryToken, BootstrapSecret]
     if (secrets.every((secret) => !secret || secret === HIDDEN_SECRET) || !this.isRestricted(datacenter)) return
-    const reason = `the request's body has a token, and "${datacenter}" must not learn global tokens, because it joined by invitation: if the token is local to "${datacenter}", send the request to a server of "${datacenter}"`
+    const reason = `cannot forward a request with a token in its body to "${datacenter}", because a datacenter that joined by invitation must not learn global tokens. If the token is local to "${datacenter}", send the request to a server of "${datacenter}"`
     throw aclError('PERMISSION_REFUSED', { reason })
   }
 
-  /** Returns what to send to a datacenter for a token: an assertion for an invited member, else the token itself. */
+  /**
+   * Returns the credential to forward for a token: a signed assertion if the target datacenter joined by invitation,
+   * otherwise the token itself.
+   */
   presentable(token: string, datacenter: string): string {
     if (token === '' || token === ANONYMOUS_SECRET || !this.isRestricted(datacenter)) return token
     if (parseAssertion(token) !== undefined) return token

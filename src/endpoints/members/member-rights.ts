@@ -1,10 +1,11 @@
 /**
- * Which RPC operations the servers of an invited member may call in another datacenter, and with what.
+ * The allowlist of RPC operations that an invited datacenter (one that joined the federation by invitation) may call in
+ * other datacenters, and the ACL permissions that its member credential grants for each operation.
  *
- * A member sees every token that a client presents to it, so a token alone does not entitle the member to an
- * operation. An operation that is not listed here is refused. That covers everything that issues or reveals a secret
- * (certificates, tokens, logins, auth methods, CA settings, captured tokens, gossip keys), and everything that changes
- * another datacenter's catalog or servers.
+ * An invited datacenter sees every token that clients present to it and could replay those tokens. Operations that are
+ * not listed here are therefore denied even with a valid token. The denied operations include everything that issues or
+ * reveals a secret (certificates, tokens, logins, auth methods, CA settings, captured tokens, gossip keys), and
+ * everything that changes another datacenter's catalog or servers.
  */
 import { type Authorizer, compileAuthorizer, parseRules } from '#acl'
 import type { TxnRequest } from '#codec'
@@ -19,19 +20,27 @@ const READER = granting(`
   operator = "read"
   mesh = "read"
   service_prefix "" { policy = "read", intentions = "read" }`)
-/** These operations check for themselves that the caller speaks only for its own datacenter. */
+/**
+ * Grants `operator:write`. Used only for operations that themselves restrict the caller to acting for its own
+ * datacenter.
+ */
 const OPERATOR = granting('operator = "write"')
-/** member-writes.ts limits what these operations may change. */
+/** Broad permissions for delegated writes. member-writes.ts restricts which records those writes may change. */
 const WRITER = granting(`
   acl = "write"
   mesh = "write"
   service_prefix "" { policy = "write", intentions = "write" }`)
 
-/** The reads that a member makes in the primary on behalf of its local tokens. */
+/**
+ * The reads that a member datacenter forwards to the primary with its member credential, for clients with local tokens.
+ */
 const DELEGATED_READS = names(
   'ConfigEntry.Get ConfigEntry.List ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList',
 )
-/** The writes that a member makes in the primary on behalf of its local tokens. */
+/**
+ * The writes that a member datacenter forwards to the primary with its member credential, for clients with local
+ * tokens.
+ */
 const DELEGATED_WRITES = names(`
   ConfigEntry.Apply ConfigEntry.Delete Intention.Apply ACL.PolicySet ACL.PolicyDelete ACL.RoleSet ACL.RoleDelete`)
 const REPLICATION_READS = names(`
@@ -45,7 +54,10 @@ const CREDENTIAL_RIGHTS: ReadonlyMap<string, Authorizer> = new Map([
   ['ConnectCA.SignIntermediate', OPERATOR],
 ])
 
-/** The further operations that a member may forward for its clients. The client's token decides, as usual. */
+/**
+ * Additional operations that an invited datacenter may forward for its clients. They are authorized with the client's
+ * token, as usual.
+ */
 const FORWARDED: ReadonlySet<string> = new Set(
   names(`
     ACL.Authorize ACL.Logout ACL.PolicyResolve ACL.ReplicationStatus ACL.RoleResolve ACL.TokenDelete ACL.TokenRead
@@ -68,25 +80,30 @@ const FORWARDED: ReadonlySet<string> = new Set(
     Status.Leader Status.Peers Status.Ping Txn.Read`),
 )
 
-/** Whether an operation manages the federation's trust. Each of those authorizes the calling datacenter itself. */
+/**
+ * Whether this is a `Federation.*` operation. Those operations do their own authorization of the calling datacenter.
+ */
 const isTrustOperation = (operation: string): boolean => serviceOf(operation) === 'Federation'
 
-/** Returns what a member credential allows in one operation. */
+/** Returns the ACL authorizer that applies when a datacenter calls this operation with its member credential. */
 export function credentialRights(operation: string): Authorizer {
   return CREDENTIAL_RIGHTS.get(operation) ?? NO_RIGHTS
 }
 
-/** Whether a member forwards an operation to the primary with its credential, on behalf of a local token. */
+/**
+ * Whether a member datacenter replaces a client's local token with its member credential when it forwards this
+ * operation to the primary.
+ */
 export function isDelegated(operation: string): boolean {
   return DELEGATED_READS.includes(operation) || isDelegatedWrite(operation)
 }
 
-/** Whether an operation is one of the writes that member-writes.ts limits. */
+/** Whether an operation is a write that a member credential may perform, within the limits in member-writes.ts. */
 export function isDelegatedWrite(operation: string): boolean {
   return DELEGATED_WRITES.includes(operation)
 }
 
-/** Whether the servers of an invited member may make a call in another datacenter. */
+/** Whether a datacenter that joined by invitation may make this call in another datacenter. */
 export function isOpenToInvitedMembers(operation: string, args: object): boolean {
   if (operation === 'Txn.Apply') {
     const { Ops } = args as TxnRequest

@@ -1,11 +1,13 @@
 /**
- * The trust secrets with which a secondary authenticates to the primary.
+ * The stored credentials with which a secondary datacenter authenticates to the primary.
  */
 import type { ReadTx } from '#state'
 
-/** The name of the trust secret that holds a member's credential. */
+/** The key of this datacenter's member credential in the trust secrets table. */
 export const MEMBER_CREDENTIAL = 'member-credential'
-/** The name of the trust secret that holds the replication token of a datacenter, once it has been rotated. */
+/**
+ * The key of this datacenter's replication token in the trust secrets table. Set only after the token has been rotated.
+ */
 export const REPLICATION_TOKEN = 'replication-token'
 
 /** Returns the stored secret that overrides the configured replication token. */

@@ -1,9 +1,10 @@
 /**
- * Limits what a member writes in the primary with its credential: policies and roles that apply only in the member,
- * and the config entries of the services that it was granted.
+ * Restricts what a member datacenter may write in the primary with its member credential. It may write only:
+ * - policies and roles that apply only in that datacenter
+ * - config entries for the services that `hanse federation grant` has assigned to that datacenter
  *
- * The limits apply to the records that a transaction changes and not to the request. So they hold for every form of
- * request, such as an intention that is addressed by its ID, and a write that changes nothing always succeeds.
+ * The checks examine the records that a transaction changes, not the request. They therefore cover every form of
+ * request, such as an intention write by ID. A write that changes nothing always succeeds.
  */
 import { aclError } from '#acl'
 import { foldCase, isWildcardName, wildcardNamespace } from '#base'
@@ -13,14 +14,20 @@ import { entryKind } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
 import type { CallState } from '../acl-preconditions.ts'
 
-/** Maximum number of policies, and of roles, that one member may have. Every datacenter stores them. */
+/**
+ * Maximum number of policies, and of roles, that one member datacenter may own. They are limited because they are
+ * replicated to every datacenter.
+ */
 export const MAX_MEMBER_ACL_OBJECTS = 512
-/** A member may not add a config entry once this many entries match its grant. */
+/**
+ * Maximum number of config entries for the services granted to one member datacenter. At the limit, that datacenter
+ * cannot add entries.
+ */
 export const MAX_MEMBER_CONFIG_ENTRIES = 8192
 
 const refusal = (reason: string) => aclError('PERMISSION_REFUSED', { reason })
 
-/** Wraps the state so that a transaction fails if it changes a record that is not the member's to change. */
+/** Wraps the state so that a transaction fails if it changes a record that the member datacenter may not write. */
 export function limitedToMember(state: CallState, member: string): CallState {
   return {
     read: (query) => state.read(query),
@@ -33,7 +40,9 @@ export function limitedToMember(state: CallState, member: string): CallState {
 }
 
 function limitedTransaction(tx: WriteTx, member: string): WriteTx {
-  /** Makes a write, and checks the record's old and new versions if they differ. */
+  /**
+   * Performs a write. If the record changed, checks that the member datacenter may write both its old and new version.
+   */
   const checked = <T>(
     before: T | undefined,
     after: T | undefined,
@@ -64,7 +73,10 @@ interface Limits<T> {
   checkCount(tx: ReadTx, member: string): void
 }
 
-/** Whether a name ends in `-<member>`. With the members "east" and "us-east", "web-us-east" is the latter's. */
+/**
+ * Whether a name ends in `-<member>`. The longest matching datacenter name wins: "web-us-east" belongs to "us-east",
+ * not to "east".
+ */
 function isNamedAfter(tx: ReadTx, member: string, name: string): boolean {
   const endsIn = (datacenter: string) => foldCase(name).endsWith(`-${foldCase(datacenter)}`)
   const others = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
@@ -119,7 +131,10 @@ const ROLES: Limits<ACLRole> = {
   },
 }
 
-/** Whether a member was granted every service that a name denotes. `default_*` covers the unqualified names. */
+/**
+ * Whether a member datacenter's granted prefixes cover a service name, or every service that a wildcard matches.
+ * `default_*` is treated like `*`, because service names in the default namespace have no prefix.
+ */
 function isGranted(tx: ReadTx, member: string, name: string): boolean {
   const isUnbounded = name === '*' || wildcardNamespace(name) === 'default'
   const start = isUnbounded ? '' : foldCase(isWildcardName(name) ? name.slice(0, -1) : name)
@@ -134,21 +149,23 @@ const ENTRIES: Limits<ConfigEntry> = {
     const { write, referencedServices } = entryKind(entry.Kind)
     if (write === 'mesh') {
       throw refusal(
-        `${denied}, which affects the whole mesh: write it in the primary datacenter, because \`hanse federation grant\` covers only the entries of services`,
+        `${denied}, which affects the whole mesh. Write the entry in the primary datacenter; \`hanse federation grant\` applies only to per-service config entries`,
       )
     }
-    // A route to another service would let the member send requests there with the identity of this service's callers.
+    // Referenced services must be granted too. Otherwise the member datacenter could route this service's traffic to
+    // any other service, where the requests would arrive with the original callers' identities.
     const missing = [name, ...(referencedServices?.(entry) ?? [])].find((each) => each && !isGranted(tx, member, each))
     if (missing !== undefined) {
       throw refusal(
         `${denied}: the service "${missing}" has not been granted to "${member}" with \`hanse federation grant\` in the primary datacenter`,
       )
     }
-    // A destination claims addresses outside the mesh, and an extension can patch the proxies of the service's callers.
+    // Two fields affect other services: `Destination` captures traffic to addresses outside the mesh, and
+    // `EnvoyExtensions` can patch the proxies of downstream services.
     const isFarReaching = entry.Kind === 'service-defaults' && (entry.Destination || entry.EnvoyExtensions?.length)
     if (isFarReaching && !isGranted(tx, member, '*')) {
       throw refusal(
-        `${denied}: Destination and EnvoyExtensions affect other services, so they need \`hanse federation grant\` for every service`,
+        `${denied}: Destination and EnvoyExtensions affect other services, so setting them requires a \`hanse federation grant\` that covers all services`,
       )
     }
   },

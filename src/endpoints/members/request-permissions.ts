@@ -1,5 +1,6 @@
 /**
- * Resolves the permissions of a request from its token and, if another datacenter has sent it, from its caller.
+ * Resolves the permissions of a request from its token. For a request from another datacenter, the permissions also
+ * depend on which datacenter sent it.
  */
 import { foldCase } from '#base'
 import { authorizingToken, type TokenSelector } from '../addressing.ts'
@@ -22,7 +23,7 @@ export class RequestPermissions {
     this.#datacenter = foldCase(datacenter)
   }
 
-  /** @throws HanseError ACL_NOT_FOUND */
+  /** Resolves a request's permissions. @throws HanseError ACL_NOT_FOUND */
   resolve<A extends object>(
     operation: NamedOperation<A>,
     args: A,
@@ -58,7 +59,10 @@ export class RequestPermissions {
     }
   }
 
-  /** Calls back once when a request's permissions may have changed. @returns a function that cancels that */
+  /**
+   * Calls back once when a request's permissions may have changed.
+   * @returns a function that cancels the subscription
+   */
   onChange(token: string, permissions: AclPermissions, callback: () => void): () => void {
     return permissions.member === undefined ? this.#tokens.onChange(token, callback) : this.#members.onChange(callback)
   }

@@ -40,7 +40,8 @@ export const apply = writeOperation({
       return true
     }
     if (Op !== 'upsert') throw invalid(`Invalid federation state operation "${Op}"`)
-    // A server's certificate also matches "*" and its datacenter's name in upper case, which an eviction would miss.
+    // Require a plain lower-case name. The caller check also accepts "*" and upper-case spellings, but a state stored
+    // under such a name would not be removed when the datacenter is evicted.
     if (!/^[a-z0-9_-]+$/.test(State.Datacenter)) throw invalid('The federation state has an invalid datacenter name')
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
@@ -53,7 +54,10 @@ export const apply = writeOperation({
   },
 })
 
-/** A server that is leaving still runs for some seconds, and would publish its deleted state again. */
+/**
+ * Rejects the federation state of a datacenter that has left. Its servers keep running for a few seconds while they
+ * leave, and would otherwise republish the state that was just deleted.
+ */
 function rejectDepartedDatacenter(trust: FederationTrust | undefined, name: string, alive: readonly string[]): void {
   const refused = (reason: string) => invalid(`Cannot write the federation state of "${name}": ${reason}`)
   if (isFormerMember(trust, name)) throw refused('it is no longer a member of the federation')

@@ -2,9 +2,9 @@
  * Hanse.FollowPrimary: an operator's decision to replicate from a new or rebuilt primary. Until that decision, a
  * secondary retains its data (federation/replication/primary-identity.ts). Consul has no such operation.
  *
- * The new primary is not trusted yet (primary-verifier.ts), so the operator must authenticate with this datacenter
- * itself, with a token stored here or a server's recovery token (api/routes/federation.ts). Requests to the primary use
- * a token that the primary knows.
+ * The new primary is not trusted yet (primary-verifier.ts), so the operator must authenticate locally, using a token
+ * stored here or a server's recovery token (api/routes/federation.ts). Requests to the primary use a token that the
+ * primary knows.
  *
  * Local tokens remain, and they link to policies and roles that the primary does not have. The `FollowedPrimary` record
  * therefore also maps those policies and roles to their copies in the primary. The mapping is stored once all copies
@@ -57,10 +57,10 @@ export const followPrimary = writeOperation({
     const note = (Copies: CopiedAclIds | null) =>
       state.write((tx) => {
         const before = offered(tx)
-        // Another follow-primary attempt may have recorded copies of policies and roles that this new record omits, and
-        // tokens may link to those copies now or shortly. If the previous primary came back, replication from it would
-        // delete the copies. So clear the previous primary's identity: replicating from that primary then also requires
-        // an operator's decision.
+        // This write replaces the list of copied policies and roles. Tokens may link, now or shortly, to copies that
+        // another follow-primary attempt recorded and that the new list omits. If the previous primary came back,
+        // replicating from it would delete those copies. To prevent that, clear the previous primary's identity, so
+        // that replication from it cannot resume without an operator's decision.
         tx.putFollowedPrimary({ ...before, ...(hasMigratedAclObjects(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
     // Verify that the responding primary is still the one that the operator chose, because the primary may have lost

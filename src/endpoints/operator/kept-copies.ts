@@ -19,7 +19,7 @@ import { createPrimaryRpcClient } from './migrate-own-data.ts'
 
 /** Tokens relinked per transaction. The batch is small because token descriptions can be long. */
 const TOKENS_PER_COMMIT = 8
-/** The primary's indexes are meaningless in this datacenter. */
+/** Clears the indexes of a record fetched from the primary, because they are meaningless in this datacenter. */
 const RESET_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 
 const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
@@ -60,7 +60,8 @@ function emptyIfAclsDisabled(error: unknown, copies: CopiedAclIds): PrimaryAclOb
 async function fetchCopiesWith(Token: string, context: CallContext, copies: CopiedAclIds): Promise<PrimaryAclObjects> {
   const { state, acl } = context
   const callPrimary = createPrimaryRpcClient(context, Token)
-  // Logins keep creating tokens in the meantime, and the new tokens may link to any policy or role.
+  // Include the policies and roles that no token links to yet, because a concurrent login may create a token that links
+  // to any of them.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
     const [roles, tokens] = [tx.aclRoles.all(), tx.aclTokens.all().filter(({ Local }) => Local)]

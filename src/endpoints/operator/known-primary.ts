@@ -3,8 +3,9 @@
  *
  * A primary is identified by its cluster ID and by the random ID of its store (`DataSet`). The cluster ID alone is not
  * enough, because configuration can give a freshly installed server the same cluster ID. The primary counts as the same
- * if its data are in the known store, or were first created in the known store (`DataOrigin`). This accepts both any
- * snapshot restored on the old machine and the primary's own snapshot restored on a new machine.
+ * if its data are in the known store, or were first created in the known store (`DataOrigin`). Two kinds of restore
+ * therefore pass the check: any snapshot restored on the primary's original machine, and the primary's own snapshot
+ * restored on a new machine.
  *
  * The same check gates replication (federation/replication/primary-identity.ts) and token resolution
  * (token-resolver.ts). The operators of a different primary have no permissions here until this datacenter's operators
@@ -85,13 +86,13 @@ export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots:
   const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
   if (!isOriginUnknown && !isKnown(DataOrigin)) return false
   // At this point, a snapshot appears to have been restored into a new store. A matching data origin does not prove
-  // that this is the known primary, because the origin is not secret and earlier Hanse versions report none. The proof
-  // is that the primary's active CA root is a root that it had before. This works because a restore keeps the data
-  // origin only if the snapshot has the active root's private key (state/restore.ts). Inactive roots prove nothing,
-  // because their certificates are public.
+  // that this is the known primary, because the origin is not secret and earlier Hanse versions report none. So also
+  // require that this datacenter already knows the primary's active CA root. This works because a restore keeps the
+  // data origin only if the snapshot has the active root's private key (state/restore.ts). Inactive roots prove
+  // nothing, because their certificates are public.
   //
-  // Earlier Hanse versions do not check for that key. For them, any known root is equally good evidence, and the active
-  // root may have just been rotated.
+  // Earlier Hanse versions do not check for that key on restore, so their active root proves no more than any other
+  // root. For such a primary, accept any known root, because the active root may have just been rotated.
   const before = tx.caRoots()?.Roots ?? []
   const isProof = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
   return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => isProof(root) && root.ID === ID))

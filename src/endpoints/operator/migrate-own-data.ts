@@ -1,6 +1,6 @@
 /**
- * Implements `follow-primary -keep`: copies the config entries and ACL objects that a datacenter created to the primary
- * that it is about to replicate from, using the operator's token.
+ * Implements `follow-primary -keep`: before a datacenter starts to replicate from a new primary, its locally created
+ * config entries and ACL objects are copied to that primary with the operator's token.
  *
  * The primary's existing objects are not overwritten. Permissions stay scoped to this datacenter: a policy that applied
  * everywhere in a single-datacenter federation must not start to apply in all the other datacenters.
@@ -68,7 +68,7 @@ export interface MigrationResult {
 }
 
 /**
- * Copies to the primary the local config entries and ACL objects that the primary does not have. It is idempotent.
+ * Copies local config entries and ACL objects to the primary, unless the primary already has them. Idempotent.
  *
  * @throws if the primary rejects the whole request; some objects may have been written by then
  */
@@ -223,8 +223,8 @@ export function createPrimaryRpcClient(
 }
 
 /**
- * Returns the reason why the primary rejected one object, so that the other objects can still be copied. @throws errors
- * that are not about the object
+ * Awaits the write of one object. If the primary rejects the object, returns the reason instead of throwing, so that
+ * the other objects can still be copied. @throws errors that are not about the object
  */
 async function rejectionReason(callPrimary: CallPrimary, writing: Promise<unknown>): Promise<string | undefined> {
   try {
@@ -278,8 +278,8 @@ function replacementIds(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readon
  * Writes the config entries that the primary does not have.
  *
  * Intentions for wildcard destinations come last. A wildcard allow is written only if all the more specific
- * intentions, which are its exceptions, were written. Otherwise the wildcard could allow connections, in every
- * datacenter, that each datacenter denied before.
+ * intentions, which are its exceptions, were written. Without those exceptions, the wildcard could allow previously
+ * denied connections in every datacenter.
  *
  * @returns the entries that conflict or were rejected
  */
@@ -290,7 +290,7 @@ async function migrateEntries(callPrimary: CallPrimary, entries: readonly Config
     entries.filter((entry) => !isIntention(entry)),
   )
   const left: string[] = []
-  // Services, then namespaces, then `*`.
+  // Write the most specific destinations first: single services, then namespace wildcards, then `*`.
   for (const breadth of [0, 1, 2]) {
     const alike = entries.filter((entry) => isIntention(entry) && nameBreadth(configEntryName(entry)) === breadth)
     const unsafe = left.length === 0 ? [] : alike.filter((entry) => !isDenial(entry))

@@ -43,7 +43,7 @@ const requireRead = (permissions: AclPermissions) =>
 const requireWrite = (permissions: AclPermissions) =>
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 
-/** @throws NO_CLUSTER_LEADER */
+/** Returns the interface to this datacenter's servers. @throws NO_CLUSTER_LEADER if there is none */
 function serversOf({ ports }: { readonly ports: Pick<Ports, 'servers'> }): ServersPort {
   if (!ports.servers) throw endpointError('NO_CLUSTER_LEADER', {})
   return ports.servers

@@ -69,7 +69,7 @@ function bad(problem: string): Error {
   return invalid(`Invalid prepared query: ${problem}`)
 }
 
-/** @throws HanseError INVALID_REQUEST */
+/** Validates a prepared query's definition. @throws HanseError INVALID_REQUEST */
 function checkQuery(query: PreparedQuery): void {
   const { Name, Session, Token, Service, DNS } = query
   const { Failover } = Service

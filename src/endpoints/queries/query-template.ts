@@ -59,7 +59,7 @@ export function renderTemplate(query: PreparedQuery, name: string): PreparedQuer
 const compiled = new Map<string, ReturnType<typeof compileCapturingRegex>>()
 const MAX_COMPILED = 64
 
-/** @throws HanseError INVALID_REQUEST */
+/** Compiles a template's regular expression, with caching. @throws HanseError INVALID_REQUEST */
 function groupsOf(pattern: string): ReturnType<typeof compileCapturingRegex> {
   const known = compiled.get(pattern)
   if (known) return known
@@ -75,7 +75,7 @@ function groupsOf(pattern: string): ReturnType<typeof compileCapturingRegex> {
   }
 }
 
-/** @throws HanseError INVALID_REQUEST */
+/** Evaluates one template expression, such as `name.full`. @throws HanseError INVALID_REQUEST */
 function evaluate(expression: string, { full, prefix, groups }: TemplateMatch): string {
   switch (expression.trim()) {
     case 'name.full':

@@ -46,7 +46,7 @@ export interface SnapshotsDependencies {
   readonly permissionsOf: (token: string) => Promise<AclPermissions>
   /** Returns the token to forward to another datacenter. */
   readonly forwarded: (token: string, datacenter: string) => string
-  /** Rejects a request from a server of a datacenter that may not handle snapshots. @throws PERMISSION_REFUSED */
+  /** Rejects a request if the calling datacenter may not save or restore snapshots here. @throws PERMISSION_REFUSED */
   readonly admit: (callerDatacenter: string | undefined) => void
 }
 
@@ -199,7 +199,7 @@ export class Snapshots {
     permissions.need(permissions.allows.snapshot(), 'acl:write')
   }
 
-  /** @throws SNAPSHOT_BUSY, SNAPSHOT_NO_SPACE */
+  /** Takes a concurrency slot and opens a spool file. @throws SNAPSHOT_BUSY, SNAPSHOT_NO_SPACE */
   async #begin(): Promise<SnapshotRun> {
     if (this.#running >= MAX_CONCURRENT_SNAPSHOTS)
       throw snapshotError('SNAPSHOT_BUSY', { limit: MAX_CONCURRENT_SNAPSHOTS })

@@ -1,14 +1,18 @@
 /**
- * Compares the proxies that report with the catalog, to find the services whose calls are missing.
+ * Finds the services whose traffic data is incomplete, by comparing the proxies registered in the catalog with the
+ * proxies that send traffic reports.
  *
- * Servers exchange a count for each service instead of the proxies' IDs, which would be thousands in every query.
+ * Servers exchange only a proxy count per service, because sending proxy IDs would add thousands of IDs to every query.
  */
 import type { ReportingService } from '#codec'
 import type { ReadTx } from '#state'
 import { proxyKey, type TrafficReporter } from '#traffic'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 
-/** The proxies that count calls. Mesh and terminating gateways only pass on the calls of others. */
+/**
+ * The proxy kinds that report their outgoing calls. Mesh and terminating gateways are excluded, because they only
+ * forward calls that other proxies made.
+ */
 const CALLER_KINDS = ['connect-proxy', 'ingress-gateway', 'api-gateway']
 
 function addTo(counts: Map<string, number>, service: string, count: number): void {
@@ -16,8 +20,8 @@ function addTo(counts: Map<string, number>, service: string, count: number): voi
 }
 
 /**
- * Counts the registered proxies that report to this server. A proxy that has just been deregistered does not count, or
- * it would stand in for a silent one.
+ * Counts, per service, the registered proxies that send traffic reports to this server. Recently deregistered proxies
+ * are excluded, because counting them could mask a registered proxy that is not reporting.
  */
 export function reportingServices(tx: ReadTx, reporters: readonly TrafficReporter[]): ReportingService[] {
   const reporting = new Set(reporters.map(({ proxy }) => proxy))
@@ -29,9 +33,10 @@ export function reportingServices(tx: ReadTx, reporters: readonly TrafficReporte
 }
 
 /**
- * Returns the number of reporting proxies, and the services that have more instances in the mesh than that.
+ * Returns the total number of proxies that report traffic, and the services (`silent`) that have fewer reporting
+ * proxies than registered mesh instances.
  *
- * @param reporting - of all servers that responded
+ * @param reporting - the per-service proxy counts from all servers that responded
  */
 export function proxyCoverage(
   tx: ReadTx,
@@ -40,7 +45,8 @@ export function proxyCoverage(
 ): { readonly proxies: number; readonly silent: readonly string[] } {
   const registered = new Map<string, number>()
   for (const service of tx.services.ofMesh()) {
-    // A Connect-native instance makes calls too, and has no proxy that could count them.
+    // Include Connect-native instances, so that their service shows as incomplete: they make calls, but have no proxy
+    // to report those calls.
     if (CALLER_KINDS.includes(service.Kind) || service.Connect.Native) addTo(registered, logicalServiceName(service), 1)
   }
   const reported = new Map<string, number>()
@@ -49,7 +55,7 @@ export function proxyCoverage(
   const silent = []
   for (const [service, instances] of registered) {
     if (!canRead(service)) continue
-    // For a few seconds, a proxy that has moved to another server counts on both.
+    // Cap the count, because a proxy that has moved to another server is counted by both servers for a few seconds.
     const count = Math.min(reported.get(service) ?? 0, instances)
     proxies += count
     if (count < instances) silent.push(service)

@@ -11,7 +11,7 @@ export const trafficError = errorTable({
   TOO_MANY_TRAFFIC_QUERIES: {
     status: 429,
     message: ({ limit }: { limit: number }) =>
-      `Too many traffic queries: ${limit} are waiting, and this client has the largest share`,
+      `Too many traffic queries: the queue limit of ${limit} is reached, and this client has the most queued queries`,
     hint: () => 'poll less often, or narrow the query with a shorter window or a filter',
   },
 })

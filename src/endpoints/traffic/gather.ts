@@ -1,7 +1,9 @@
 /**
- * Asks every datacenter for its part of a query, and keeps of each response only what that datacenter can know.
+ * Fans a traffic query out to every datacenter and merges the responses. From each response, only the traffic that the
+ * responding datacenter's own proxies could have observed is accepted.
  *
- * A datacenter that fails is marked in the result. It never fails the query, and delays it by a few seconds at most.
+ * If a datacenter fails to respond, the query still succeeds after a few seconds at most, and the result's coverage
+ * list reports the failure.
  */
 import { messageOf } from '#base'
 import { type DatacenterTrafficPart, type EdgeTally, TrafficCoverage, TrafficPartRequest } from '#codec'
@@ -13,20 +15,30 @@ import { asDetail, isUnknownOperation, queriesOf, within } from './queries.ts'
 import { MAX_SILENT_SERVICES, MAX_TALLIES_PER_PART } from './query-limits.ts'
 import { HIDDEN_SOURCE, type TrafficFilter, Visibility } from './visibility.ts'
 
-/** Leaves a datacenter time to respond after it has given up on one of its servers. */
+/**
+ * Timeout for one datacenter's response. It exceeds the per-server timeout, so that the datacenter can still return a
+ * partial result if one of its servers times out.
+ */
 export const DATACENTER_TIMEOUT_MS = SERVER_TIMEOUT_MS + 1_500
 /**
- * The call is cancelled long before this. If it timed out instead, the router would take one slow query for an outage,
- * and fail all other calls to that datacenter.
+ * An RPC timeout that should never fire, because the call is cancelled after DATACENTER_TIMEOUT_MS. The router treats
+ * an RPC timeout as an outage, so one slow query would fail all other calls to that datacenter.
  */
 const RPC_TIMEOUT_MS = 30_000
-/** The tallies of one query are divided equally among the datacenters, but each may send the minimum. */
+/**
+ * Maximum tallies (per-edge traffic counts) in one query. The budget is split equally among the datacenters, but each
+ * datacenter gets at least MIN_TALLIES_PER_PART.
+ */
 const MAX_TALLIES = 100_000
 const MIN_TALLIES_PER_PART = 2_000
-/** The decoder counts each field as a value. This leaves room for the fields of later releases. */
+/**
+ * Decoding budget per reply record, where each field is one msgpack value. It leaves room for fields that later
+ * releases may add.
+ */
 const MAX_VALUES_PER_RECORD = 32
 const STATUSES = ['ok', 'partial', 'disabled']
-const NOT_ACCEPTED = 'the token is local to another datacenter, so only what the anonymous token may read is shown'
+const NOT_ACCEPTED =
+  'the token is local to another datacenter, so this datacenter returned only the traffic that the anonymous token may read'
 
 interface Contribution {
   readonly coverage: TrafficCoverage
@@ -34,17 +46,20 @@ interface Contribution {
   readonly firstSinceMs?: number
 }
 
-/** What all datacenters have contributed, as far as the token may see it. */
+/** The merged traffic data from all datacenters, filtered by the token's ACLs. */
 export interface Gathered {
   readonly coverage: readonly TrafficCoverage[]
-  /** One for each edge and step. */
+  /** The traffic counts, one per source-destination edge and time step. */
   readonly tallies: readonly EdgeTally[]
   readonly view: Visibility
-  /** When each datacenter that responded began to collect. */
+  /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
 }
 
-/** @throws HanseError TOO_MANY_TRAFFIC_QUERIES; ACL_NOT_FOUND if the token was deleted meanwhile */
+/**
+ * Queries every datacenter for its traffic data and merges the results.
+ * @throws HanseError TOO_MANY_TRAFFIC_QUERIES; ACL_NOT_FOUND if the token was deleted meanwhile
+ */
 export async function gather(
   context: CallContext,
   query: TrafficFilter & { readonly Token: string },
@@ -62,7 +77,8 @@ export async function gather(
         : askDatacenter(context, datacenter, args),
     ),
   )
-  // Another datacenter may grant the token more than this one does, and the permissions may have changed meanwhile.
+  // Filter the merged result with the token's current local permissions. The token may have more permissions in another
+  // datacenter, or may have lost permissions during the query.
   const permissions = await context.currentPermissions()
   const view = new Visibility(permissions, query)
   const coverage = contributions.map(({ coverage: each }) => ({
@@ -74,7 +90,10 @@ export async function gather(
   return { coverage, tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)), view, firstSinceMs }
 }
 
-/** A server that has started during an outage knows the failed datacenter only from the federation states. */
+/**
+ * Lists the datacenters to query. Also uses the stored federation states, because the router does not know a datacenter
+ * that has been down since before this server started.
+ */
 function knownDatacenters({ router, state, datacenter, primaryDatacenter, isFederated }: CallContext): string[] {
   const stored = isFederated ? state.read((tx) => tx.federationStates.all()).value : []
   const names = [datacenter, primaryDatacenter, ...router.datacenters(), ...stored.map(({ Datacenter }) => Datacenter)]
@@ -93,7 +112,7 @@ async function askDatacenter(
   datacenter: string,
   args: TrafficPartRequest,
 ): Promise<Contribution> {
-  // Consul's servers would log each call as an error.
+  // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (queriesOf(context).runsConsul(datacenter)) return marked(datacenter, 'unsupported', 'its servers run Consul')
   const records = args.MaxTallies + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_SILENT_SERVICES }
@@ -134,7 +153,10 @@ function accepted(
   return { coverage, tallies, firstSinceMs: part.FirstSinceMs }
 }
 
-/** Validates tallies. That of the hidden callers has no source name, so it is validated under a stand-in. */
+/**
+ * Returns the valid tallies that `datacenter` could have observed. Tallies for callers hidden by ACLs have no source
+ * name, so they get a placeholder name during validation.
+ */
 function ownTallies(tallies: readonly EdgeTally[], datacenter: string, steps: number): EdgeTally[] {
   const withSource = (Source: string) => (tally: EdgeTally) => ({ ...tally, Source })
   const named = tallies.filter(({ Source }) => Source !== HIDDEN_SOURCE)

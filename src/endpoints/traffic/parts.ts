@@ -1,9 +1,10 @@
 /**
- * Hanse.ServerTraffic and Hanse.DatacenterTraffic: the part of a query that one server knows, and the parts of all
- * servers of a datacenter together.
+ * Hanse.ServerTraffic and Hanse.DatacenterTraffic: the partial results of a traffic query. The first returns the
+ * traffic that one server has collected. The second merges the results of all servers in a datacenter.
  *
- * Every server applies the client's token itself. Being a server grants nothing here, because a secondary may be
- * hostile, and because without `verify_incoming` any client counts as a server.
+ * Every server enforces the ACLs of the client's token itself. A caller gets no extra access for being a server,
+ * because a secondary datacenter may be compromised, and because any client can pose as a server if `verify_incoming`
+ * is off.
  */
 import { messageOf } from '#base'
 import { clientKeyOf } from '#cache'
@@ -17,11 +18,11 @@ import { isUnknownOperation, queriesOf, resultKey, within } from './queries.ts'
 import { MAX_SILENT_SERVICES, MAX_TALLIES_PER_PART } from './query-limits.ts'
 import { checkFilter, requireFilteredService, Visibility } from './visibility.ts'
 
-/** How long a datacenter waits for each of its servers. */
+/** Timeout for each server's response when a traffic query fans out within a datacenter. */
 export const SERVER_TIMEOUT_MS = 2_000
 const DISABLED = 'traffic.enabled is false'
 
-/** Returns this server's part of a query. */
+/** Returns the matching traffic data that this server has collected. */
 export const serverTraffic = callOperation({
   name: 'Hanse.ServerTraffic',
   args: TrafficPartRequest,
@@ -32,7 +33,7 @@ export const serverTraffic = callOperation({
   run: async (context, args) => ownPart(context, checked(args)),
 })
 
-/** Returns this datacenter's part of a query. */
+/** Returns the matching traffic data from all servers in this datacenter. */
 export const datacenterTraffic = callOperation({
   name: 'Hanse.DatacenterTraffic',
   args: TrafficPartRequest,
@@ -43,18 +44,23 @@ export const datacenterTraffic = callOperation({
   run: async (context, args) => datacenterPart(context, checked(args)),
 })
 
-/** @throws HanseError TRAFFIC_QUERY_INVALID */
+/** Validates a request and caps its `MaxTallies`. @throws HanseError TRAFFIC_QUERY_INVALID */
 function checked(args: TrafficPartRequest): TrafficPartRequest {
   checkFilter(args)
   const bounds = args.BoundsMs ?? []
   const ascend = bounds.every((ms, at) => ms > (bounds[at - 1] ?? -1))
   if (bounds.length < 2 || bounds.length > MAX_STEPS + 1 || !ascend) {
-    throw trafficError('TRAFFIC_QUERY_INVALID', { problem: `the period must have 1 to ${MAX_STEPS} ascending steps` })
+    throw trafficError('TRAFFIC_QUERY_INVALID', {
+      problem: `the time range (BoundsMs) must define 1 to ${MAX_STEPS} ascending steps`,
+    })
   }
   return { ...args, MaxTallies: Math.min(args.MaxTallies, MAX_TALLIES_PER_PART) }
 }
 
-/** Returns whose turn a query takes in a queue. All requests of another datacenter may come from one gateway. */
+/**
+ * Returns the client key for fair queuing. A remote server is identified by its datacenter instead of its address,
+ * because remote requests may all arrive from the same mesh gateway address.
+ */
 export const clientOf = ({ callerDatacenter, remoteAddress, permissions }: CallContext): string =>
   callerDatacenter === undefined
     ? clientKeyOf(remoteAddress, permissions.accessor)
@@ -78,7 +84,7 @@ async function ownPart(context: CallContext, args: TrafficPartRequest): Promise<
   })
 }
 
-/** A server's part, or why it is missing. */
+/** One server's partial result, or the reason why the server returned none. */
 type Outcome = { readonly server: string } & ({ readonly part: ServerTrafficPart } | { readonly problem: string })
 
 async function outcomeOf(
@@ -105,16 +111,16 @@ function askServers(context: CallContext, args: TrafficPartRequest): Promise<Out
   const { servers } = context.ports
   const known = servers?.now() ?? []
   const own = known.find((server) => servers?.isOwn(server))
-  // The peers are asked first, so that they read while this server does.
+  // Query the other servers first, so that their reads run in parallel with the local read.
   const peers = servers ? known.filter((each) => each !== own).map((peer) => askPeer(context, servers, peer, args)) : []
   return Promise.all([...peers, outcomeOf(context, own?.name ?? context.datacenter, () => ownPart(context, args))])
 }
 
-/** Merges the parts of this datacenter's servers. @throws HanseError TOO_MANY_TRAFFIC_QUERIES */
+/** Queries all servers in this datacenter and merges their traffic data. @throws HanseError TOO_MANY_TRAFFIC_QUERIES */
 export function datacenterPart(context: CallContext, args: TrafficPartRequest): Promise<DatacenterTrafficPart> {
   return queriesOf(context).datacenterParts.run(resultKey(context, args), clientOf(context), async () => {
     const { state, permissions, allowsWithoutIntention: AllowsWithoutIntention } = context
-    // The order decides which tallies a limit drops, so it must not depend on which server asks.
+    // Sort by server name, so that truncation drops the same tallies no matter which server coordinates the query.
     const outcomes = (await askServers(context, args)).sort((one, other) => (one.server < other.server ? -1 : 1))
     const parts = outcomes.flatMap((each) => ('part' in each ? [each.part] : []))
     const missing = outcomes.flatMap((each) => ('problem' in each ? [each] : []))

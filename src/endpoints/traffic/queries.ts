@@ -1,5 +1,5 @@
 /**
- * What the steps of a traffic query have in common.
+ * Helpers shared by the federation, datacenter and server stages of a traffic query.
  */
 import { type Clock, credentialHash, escapeControlCharacters, messageOf, untilAborted } from '#base'
 import { netError } from '#net'
@@ -10,18 +10,21 @@ import type { TrafficQueries } from './query-state.ts'
 
 const MAX_DETAIL_CHARACTERS = 500
 
-/** @throws HanseError TRAFFIC_QUERY_INVALID */
+/** Returns this server's traffic query queues and caches. @throws HanseError TRAFFIC_QUERY_INVALID if it has none */
 export function queriesOf({ ports }: CallContext): TrafficQueries {
   if (ports.trafficQueries) return ports.trafficQueries
-  throw trafficError('TRAFFIC_QUERY_INVALID', { problem: 'this server does not answer traffic queries' })
+  throw trafficError('TRAFFIC_QUERY_INVALID', { problem: 'this server does not serve traffic queries' })
 }
 
-/** Returns the key of a shared result. Tokens with equal permissions here may have different ones elsewhere. */
+/**
+ * Returns the cache key of a traffic query. The key includes a hash of the token, because two tokens with equal
+ * permissions in this datacenter may have different permissions in others.
+ */
 export function resultKey({ permissions }: CallContext, args: { readonly Token: string }): string {
   return JSON.stringify([permissions.key, { ...args, Token: credentialHash(args.Token) }])
 }
 
-/** Runs `task`, and aborts it and rejects after `timeoutMs`. */
+/** Runs `task` with a timeout. After `timeoutMs`, aborts the task's signal and rejects. */
 export async function within<R>(clock: Clock, timeoutMs: number, task: (signal: AbortSignal) => Promise<R>) {
   const deadline = new AbortController()
   const timer = clock.after(timeoutMs, () => deadline.abort(new Error(`no response within ${timeoutMs / 1000}s`)))
@@ -38,6 +41,6 @@ export function isUnknownOperation(error: unknown): boolean {
   return isResponse && messageOf(error).includes("rpc: can't find ")
 }
 
-/** Makes another datacenter's text safe for one line of a terminal. */
+/** Truncates and escapes a message from another datacenter, so that it is safe to print on one terminal line. */
 export const asDetail = (text: string): string =>
   escapeControlCharacters(text.slice(0, MAX_DETAIL_CHARACTERS).replace(/\s+/g, ' '))

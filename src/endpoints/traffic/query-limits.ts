@@ -1,22 +1,28 @@
 /**
- * Bounds the cost of traffic queries: identical queries share one result, the others queue fairly, and reading the
- * store never takes more than a part of the server's time.
+ * Bounds the cost of traffic queries: identical queries share one result, different queries are queued fairly per
+ * client, and reads of the traffic store are throttled to a fraction of the server's time.
  */
 import { type Clock, type Metrics, sleep } from '#base'
 import { FairSemaphore } from '../fair-semaphore.ts'
 import { trafficError } from './errors.ts'
 
-/** The most tallies (one edge in one step) that a server or a datacenter contributes to a query. */
+/**
+ * Maximum tallies that one server or datacenter returns for a query. A tally holds the counts for one
+ * source-destination edge in one time step.
+ */
 export const MAX_TALLIES_PER_PART = 50_000
-/** The most silent services that a datacenter lists. */
+/**
+ * Maximum length of a datacenter's list of silent services, which are services with instances that send no traffic
+ * reports.
+ */
 export const MAX_SILENT_SERVICES = 2_000
 
-/** Most of a query's time is spent waiting for other servers, so several run at once. */
+/** Maximum concurrent queries per queue. Several run at once, because a query mostly waits for other servers. */
 const MAX_RUNNING = 16
 const MAX_WAITING = 64
-/** The store shows new data once a second, so a result stays current for that long. */
+/** How long a query result is cached. The traffic store publishes new data only once a second. */
 export const RESULT_TTL_MS = 1_000
-/** After a read, the next one waits this many times as long as the read took. */
+/** The pause after each read of the traffic store, as a multiple of that read's duration. */
 const REST_FACTOR = 2
 
 interface Dependencies {
@@ -31,7 +37,10 @@ function queue(running: number, metrics: Metrics): FairSemaphore {
   })
 }
 
-/** Runs queries of one kind, and shares the result among those with the same key. */
+/**
+ * A fair queue for one kind of traffic query. Queries with the same key share one execution and its briefly cached
+ * result.
+ */
 export class SharedQueries<R> {
   readonly #clock: Clock
   readonly #queue: FairSemaphore
@@ -43,8 +52,10 @@ export class SharedQueries<R> {
   }
 
   /**
+   * Queues a query, or returns the pending or cached result for the same key.
+   *
    * @param key - everything that the result depends on, including the token and its permissions
-   * @param client - whose turn the query takes
+   * @param client - the client key for fair queuing
    * @throws HanseError TOO_MANY_TRAFFIC_QUERIES
    */
   run(key: string, client: string, query: () => Promise<R>): Promise<R> {
@@ -59,7 +70,7 @@ export class SharedQueries<R> {
   }
 }
 
-/** Runs reads of the store one at a time, with pauses in which the server does its other work. */
+/** Runs reads of the traffic store one at a time, and pauses between them to leave the server time for other work. */
 export class PacedReads {
   readonly #clock: Clock
   readonly #queue: FairSemaphore
@@ -70,7 +81,10 @@ export class PacedReads {
     this.#queue = queue(1, metrics)
   }
 
-  /** @throws HanseError TOO_MANY_TRAFFIC_QUERIES */
+  /**
+   * Queues a read, and runs it once the pause after the previous read is over.
+   * @throws HanseError TOO_MANY_TRAFFIC_QUERIES
+   */
   run<R>(client: string, read: () => R): Promise<R> {
     const clock = this.#clock
     return this.#queue.run(client, async () => {

@@ -1,5 +1,5 @@
 /**
- * What a server keeps between traffic queries.
+ * Per-server state for traffic queries: queues and cached results.
  */
 import type { Clock, Metrics } from '#base'
 import type { DatacenterTrafficPart, TrafficSeries, TrafficSummary } from '#codec'
@@ -9,16 +9,16 @@ import { PacedReads, SharedQueries } from './query-limits.ts'
 export interface TrafficQueriesOptions {
   readonly clock: Clock
   readonly metrics: Metrics
-  /** Returns whether all known servers of a datacenter are Consul's. */
+  /** Returns whether all known servers of a datacenter run Consul instead of Hanse. */
   readonly runsConsul: (datacenter: string) => boolean
 }
 
 /**
- * One server's queues and recent results. Each step of a query has its own queue, so that two servers that ask each
- * other cannot wait for each other's slots.
+ * One server's traffic query queues and cached results. Each stage of a query (federation, datacenter, server) has its
+ * own queue. With a single queue, two servers that query each other could deadlock waiting for free slots.
  */
 export class TrafficQueries {
-  /** When this server started to collect. */
+  /** When this server started collecting traffic data, as Unix time in milliseconds. */
   readonly sinceMs: number
   readonly runsConsul: TrafficQueriesOptions['runsConsul']
   readonly summaries: SharedQueries<TrafficSummary>

@@ -33,7 +33,10 @@ const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const ACLS = { acl: { enabled: true, defaultPolicy: 'deny' } } as const
 const READS_ALL = 'service_prefix "" { policy = "read" }'
 
-/** Creates datacenters with a store each, except `off`. Gossip says that `consul` runs Consul. */
+/**
+ * Creates datacenters, each with a traffic store except for `off`. The datacenter `consul` is reported as running
+ * Consul.
+ */
 async function world(context: TestContext, names: readonly string[], options: FederationOptions = {}) {
   const clock = new ManualClock()
   const stores = new Map<string, TrafficStore>()

@@ -1,8 +1,9 @@
 /**
  * Hanse.TrafficSummary and Hanse.TrafficSeries: the observed traffic of the whole federation.
  *
- * The asked server fixes the period, and asks one server of each datacenter (gather.ts), which asks its peers
- * (parts.ts). The parts are sums, so the result does not depend on which servers took part.
+ * The server that receives the request determines the time range and queries one server in each datacenter (gather.ts).
+ * Each of those servers queries the other servers in its datacenter (parts.ts). Partial results are added up, so the
+ * total does not depend on which servers coordinated the query.
  */
 import {
   type EdgeTally,
@@ -25,7 +26,9 @@ export { datacenterTraffic, serverTraffic } from './parts.ts'
 
 const invalid = (problem: string) => trafficError('TRAFFIC_QUERY_INVALID', { problem })
 
-/** Returns the figures of every visible service and edge over one period. */
+/**
+ * Returns traffic statistics over one time range, for every service and source-destination edge that the token may see.
+ */
 export const summary = callOperation({
   name: 'Hanse.TrafficSummary',
   args: TrafficRequest,
@@ -53,7 +56,7 @@ export const summary = callOperation({
     }),
 })
 
-/** Returns the calls that one service received and made, in steps. */
+/** Returns a time series of one service's inbound and outbound traffic. */
 export const series = callOperation({
   name: 'Hanse.TrafficSeries',
   args: TrafficRequest,
@@ -62,7 +65,7 @@ export const series = callOperation({
   authorize: (args: TrafficRequest, permissions) => requireFilteredService(args, permissions),
   run: (context, args) =>
     shared(queriesOf(context).series, context, args, async () => {
-      if (args.Service === '') throw invalid('a series needs a service')
+      if (args.Service === '') throw invalid('a time series query must specify a service')
       const bounds = seriesBounds(...periodOf(context, args))
       const { coverage, tallies, view, firstSinceMs } = await gather(context, args, bounds)
       const inbound = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
@@ -89,7 +92,8 @@ async function shared<R>(
 }
 
 /**
- * Returns the period of a query, without the part that the servers have already dropped: it would lower every rate.
+ * Returns a query's time range, clipped to the servers' retention period. Including time for which the data has expired
+ * would make every rate too low.
  *
  * @throws HanseError TRAFFIC_QUERY_INVALID
  */
@@ -99,8 +103,10 @@ function periodOf(context: CallContext, args: TrafficRequest): [nowMs: number, w
   const nowMs = context.wallMs()
   const endMs = Math.min(EndMs || nowMs, nowMs)
   const keptMs = MAX_WINDOW_MS - (nowMs - endMs)
-  if (keptMs <= 0) throw invalid('the end is more than an hour ago, and the servers keep only the last hour')
-  // Seven seconds hold one report of a proxy or two, so its rate would be 29 % too low or 43 % too high.
+  if (keptMs <= 0)
+    throw invalid('the end time is more than an hour ago, but the servers retain only one hour of traffic data')
+  // Round the window up to a multiple of the report interval. For example, a 7-second window would contain either one
+  // or two of a proxy's 5-second reports, making the rate 29% too low or 43% too high.
   const windowMs = Math.ceil(WindowMs / REPORT_INTERVAL_MS) * REPORT_INTERVAL_MS
   return [nowMs, Math.min(windowMs, keptMs), endMs]
 }
@@ -108,8 +114,8 @@ function periodOf(context: CallContext, args: TrafficRequest): [nowMs: number, w
 type Starts = Gathered['firstSinceMs']
 
 /**
- * Returns the figures of edges over a period. The time before their datacenters began to collect is unknown rather than
- * idle, so it does not lower the rates.
+ * Computes traffic statistics for a set of edges over a time range. Rates exclude any time before the reporting
+ * datacenters started collecting, because traffic during that time is unknown, not zero.
  */
 function figuresOver(edges: readonly EdgeTally[], startMs: number, endMs: number, starts: Starts): TrafficFigures {
   let sinceMs = endMs
@@ -117,7 +123,8 @@ function figuresOver(edges: readonly EdgeTally[], startMs: number, endMs: number
     const calleeMs = DeniedAtCallee > 0 ? starts.get(DestinationDatacenter) : undefined
     sinceMs = Math.min(sinceMs, starts.get(SourceDatacenter) ?? endMs, calleeMs ?? endMs)
   }
-  // A report covers a whole interval, however soon after the server's start it arrives.
+  // Round up to whole report intervals, because a report covers a full interval even if it arrives just after the
+  // server started.
   const observedMs = Math.ceil((endMs - sinceMs) / REPORT_INTERVAL_MS) * REPORT_INTERVAL_MS
   return figuresOf(edges, observedMs > 0 ? Math.min(observedMs, endMs - startMs) : endMs - startMs)
 }
@@ -130,7 +137,10 @@ function stepsOf(tallies: readonly EdgeTally[], bounds: readonly number[], start
   })
 }
 
-/** Connections that stay open appear in every step, so only those of the last step count. */
+/**
+ * Sums the tallies of all time steps. Open connections are taken from the last step only, because a long-lived
+ * connection appears in every step.
+ */
 function totalOf(tallies: readonly EdgeTally[], bounds: readonly number[], starts: Starts): TrafficFigures {
   const lastStep = bounds.length - 2
   const inOneStep = tallies.map((each) => ({
@@ -141,7 +151,9 @@ function totalOf(tallies: readonly EdgeTally[], bounds: readonly number[], start
   return figuresOver(mergeTallies(inOneStep), Math.min(...bounds), Math.max(...bounds), starts)
 }
 
-/** Sums the edges that have the same names, and sorts the sums by those names. */
+/**
+ * Groups edges by the names that `namesOf` returns, and computes each group's statistics. The result is sorted by name.
+ */
 function sums<Names extends Record<string, string>>(
   tallies: readonly EdgeTally[],
   figures: (edges: readonly EdgeTally[]) => TrafficFigures,

@@ -1,8 +1,10 @@
 /**
- * Decides which edges a query shows: first by the token's permissions, then by the query's filter.
+ * Filters the source-destination edges in a traffic query's result: first by the token's permissions, then by the
+ * query's filter.
  *
- * An edge is visible if its destination is readable. An unreadable source loses its name, and matches no filter by
- * name or namespace: otherwise a filter would reveal who the hidden callers are.
+ * An edge is visible if the token may read its destination service. If the token may not read the source service, the
+ * source name is redacted. A redacted source never matches a service or namespace filter, because a client could
+ * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
 import type { EdgeTally, TrafficRequest } from '#codec'
@@ -12,25 +14,32 @@ import { trafficError } from './errors.ts'
 
 export type TrafficFilter = Pick<TrafficRequest, 'Service' | 'Namespace' | 'InDatacenter'>
 
-/** The `Source` of the callers that the token may not read. */
+/** The `Source` value that replaces the name of a calling service that the token may not read. */
 export const HIDDEN_SOURCE = ''
 
-/** Requires `service:read` on the service that a query names. @throws HanseError PERMISSION_DENIED */
+/** Requires `service:read` on the service in the query's filter, if any. @throws HanseError PERMISSION_DENIED */
 export function requireFilteredService({ Service }: TrafficFilter, permissions: AclPermissions): void {
   if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
 }
 
-/** @throws HanseError TRAFFIC_QUERY_INVALID */
+/** Validates a traffic query's filter. @throws HanseError TRAFFIC_QUERY_INVALID */
 export function checkFilter({ Service, Namespace, InDatacenter }: TrafficFilter): void {
   if (Math.max(Service.length, InDatacenter.length) > MAX_PEER_NAME_LENGTH) {
-    throw trafficError('TRAFFIC_QUERY_INVALID', { problem: `a name has more than ${MAX_PEER_NAME_LENGTH} characters` })
+    throw trafficError('TRAFFIC_QUERY_INVALID', {
+      problem: `the service or datacenter name is longer than ${MAX_PEER_NAME_LENGTH} characters`,
+    })
   }
   if (Namespace !== '' && !isNamespaceName(Namespace)) {
-    throw trafficError('TRAFFIC_QUERY_INVALID', { problem: 'the namespace must be the name of one namespace' })
+    throw trafficError('TRAFFIC_QUERY_INVALID', {
+      problem: 'the namespace filter must be the name of one namespace, without wildcards',
+    })
   }
 }
 
-/** One query's view. It remembers its decision for each name, because thousands of edges share few names. */
+/**
+ * Applies one query's ACLs and filter to traffic edges. Decisions are memoized per service name, because thousands of
+ * edges share few names.
+ */
 export class Visibility {
   readonly #permissions: SharedPermissions
   readonly #filter: TrafficFilter
@@ -60,7 +69,7 @@ export class Visibility {
     return this.#name(service).isReadable
   }
 
-  /** Whether one end of an edge matches the filter. */
+  /** Whether an edge's source or destination, given by service and datacenter, matches the filter. */
   matches(service: string, datacenter: string): boolean {
     const { InDatacenter } = this.#filter
     return this.#name(service).matches && (InDatacenter === '' || foldCase(datacenter) === InDatacenter)
@@ -71,7 +80,10 @@ export class Visibility {
     return this.matches(Destination, DestinationDatacenter) || this.matches(Source, SourceDatacenter)
   }
 
-  /** Returns one tally for each visible edge and step, with the hidden callers of each datacenter summed. */
+  /**
+   * Returns one tally for each visible edge and time step. Sources that the token may not read are merged into one
+   * unnamed source per datacenter.
+   */
   apply(tallies: readonly EdgeTally[]): EdgeTally[] {
     const shown = tallies.filter((tally) => this.shows(tally))
     return mergeTallies(
