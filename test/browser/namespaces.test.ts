@@ -48,7 +48,7 @@ test('an intention for a namespace is created in the form, is listed, and outran
   const query = { source: '*', destination: 'test_api' }
   await federation.client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'deny' } })
   const form = await federation.open('/ui/dc1/intentions/create')
-  await shows(form, 'namespace_* matches all of them')
+  await shows(form, 'namespace_* matches all services in that namespace')
   await form.locator('datalist option[value="prod_*"]').waitFor({ state: 'attached' })
   await form.getByLabel('Source service').fill('prod_*')
   await form.getByLabel('Destination service').fill('test_api')

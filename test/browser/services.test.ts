@@ -76,8 +76,8 @@ test('a token that can read one service is shown the permissions required to see
   }
   for (const [path, rights] of Object.entries(places)) {
     await follow(page, `/ui/dc1/${path}`)
-    await shows(page, `Your token may not see everything here: that requires ${rights} on all names.`)
-    assert.equal(await page.getByText('may not see everything').count(), 1)
+    await shows(page, `Some results may be hidden. To see them all, your token needs ${rights} on all names.`)
+    assert.equal(await page.getByText('Some results may be hidden').count(), 1)
   }
 })
 

@@ -114,7 +114,7 @@ test('the graph and the table show the calls of both datacenters, in light and d
     worst.join('|'),
     /^shop\/web dc1\|bank\/payments dc2\|[\d.]+ req\/s\|20%\|[78]\d ms\|3\d\d ms\|3\d\d ms\|0\|/,
   )
-  await shows(page, 'Servers of dc1, dc2 started to collect during this period')
+  await shows(page, 'Servers of dc1, dc2 started to collect traffic data during this period')
   await picture(page, 'traffic')
   await assertUsable(page, 'the traffic graph')
   const small = await browser.open(TRAFFIC, { token: TOKEN, isDark: true, isSmall: true })
